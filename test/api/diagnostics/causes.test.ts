@@ -97,7 +97,18 @@ const holders: ReadonlyArray<readonly [string, string, Holder]> = [
     `The lock on "k" was lost`,
     ({ dlock, lines }, job) => Effect.map(Effect.flip(dlock.withLock(job, "k")), ({ message }) => lines.push(message))
   ],
-  ["a scoped lock", "but its scope is still open", ({ dlock }, job) => Effect.andThen(dlock.lock("k"), job)],
+  [
+    "a scoped lock",
+    `The lock on "k" was lost`,
+    ({ dlock, lines }, job) =>
+      Effect.map(Effect.flip(Effect.scoped(Effect.andThen(dlock.lock("k"), job))), ({ message }) => lines.push(message))
+  ],
+  [
+    "a scope that stays open",
+    "but its scope is still open",
+    ({ dlock }, job) =>
+      Effect.scoped(Effect.andThen(Effect.forkScoped(Effect.andThen(dlock.lock("k"), job)), Effect.never))
+  ],
   ["a leader", "A lock was lost by a singleton", ({ dlock }, job) => dlock.singleton("k", job)],
   [
     "a cron job",

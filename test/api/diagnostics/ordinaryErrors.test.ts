@@ -83,13 +83,13 @@ it("The rejection of a promise call can be cloned", async () => {
   assert.match(String(structuredClone(error)), /"k" is held/)
 })
 
-it("A message names the function that was called, while `operation` keeps its released value", async () => {
+it("A message and `operation` name the function that was called", async () => {
   const closed = await Effect.runPromise(Effect.provide(Dlock.Dlock, Dlock.layerMemory))
   await using locks = DlockPromise.make(Layer.succeed(Dlock.Dlock, closed))
-  for (const [name, operation] of [["acquire", "withLock"], ["tryAcquire", "withLockIfAvailable"]] as const) {
+  for (const name of ["acquire", "tryAcquire"] as const) {
     const error = await rejectionOf(locks[name]("k"))
     assert(error instanceof DlockError.BackendError)
-    assert.strictEqual(error.operation, operation)
+    assert.strictEqual(error.operation, name)
     assert.match(structuredClone(error).message, new RegExp(`^${name} failed: `))
     assert.include(error.stack, error.message)
   }

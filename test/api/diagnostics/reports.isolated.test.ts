@@ -8,6 +8,7 @@ import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
 import * as TestClock from "effect/testing/TestClock"
 import { BackendError } from "../../../src/DlockError.js"
+import type { Lock } from "../../../src/index.js"
 import { Dlock, DlockPromise, Singleton } from "../../../src/index.js"
 import { runForkedFibers } from "../../support/until.js"
 
@@ -25,6 +26,10 @@ const metric = (name: string) => Effect.map(TestEdition.metrics, (all) => all.ge
 const names = (count: number) => Array.from({ length: count }, (_, i) => `key ${i}`)
 
 describe("the limit on log lines", () => {
+  const optOut = (lock: Lock.Lock) => lock.guard(Effect.void)
+  const leaveToExpire = (key: string) =>
+    Effect.andThen(Dlock.once(key, { renew: false, ttl: 100 }), TestClock.adjust(100))
+
   const exceedMaxRun = (ids: ReadonlyArray<string>) =>
     Effect.all([
       Effect.forEach(ids, (id) => Effect.flip(Dlock.fanout(id, Effect.never, { maxRun: 100 })), {
@@ -50,10 +55,11 @@ describe("the limit on log lines", () => {
   it.effect("The log names each of 2,000 lost scoped locks, many to a line", () =>
     Effect.gen(function*() {
       const keys = names(2_000)
-      const lines = yield* linesOf(Effect.scoped(Effect.gen(function*() {
-        for (const key of keys) yield* Effect.andThen(Dlock.once(key), Dlock.forceRelease(key))
+      const lines = yield* linesOf(Effect.flip(Effect.scoped(Effect.gen(function*() {
+        for (const key of keys) yield* Effect.andThen(Effect.flatMap(Dlock.once(key), optOut), Dlock.forceRelease(key))
+        for (const key of keys) yield* Dlock.once(`unrenewed ${key}`, { renew: false, ttl: 500 })
         yield* Effect.andThen(runForkedFibers, TestClock.adjust("1 second"))
-      })))
+      }))))
       assert.isBelow(lines.length, 100)
       for (const words of ["its scope is still open", "lost before its scope closed"]) {
         const named = lines.filter((line) => line.includes(words)).join().match(/key \d+/g)
@@ -64,7 +70,7 @@ describe("the limit on log lines", () => {
   it.effect("The keys that are logged at closing reach a logger that the layer was built without", () =>
     Effect.gen(function*() {
       const lines: Array<unknown> = []
-      yield* Effect.forEach(names(50), (key) => Effect.andThen(Dlock.once(key), Dlock.forceRelease(key))).pipe(
+      yield* Effect.forEach(names(50), leaveToExpire).pipe(
         Effect.scoped,
         Effect.provide(Layer.merge(Dlock.layerMemory, TestEdition.layerLogger((message) => lines.push(message))))
       )
@@ -73,7 +79,7 @@ describe("the limit on log lines", () => {
 
   it.effect("Below the limit, each loss of the same lock has its own line", () =>
     Effect.gen(function*() {
-      const lose = Effect.scoped(Effect.andThen(Dlock.once("k"), Dlock.forceRelease("k")))
+      const lose = Effect.scoped(leaveToExpire("k"))
       const lines = yield* linesOf(Effect.all([lose, lose, lose]))
       assert.deepStrictEqual(lines.map((line) => line.includes("LockLostError")), [true, true, true])
     }))
@@ -88,6 +94,22 @@ describe("the limit on log lines", () => {
       assert.lengthOf(lines, 20)
     }))
 })
+
+for (const [job, cleanup] of [["stops", Effect.void], ["hangs", Effect.sleep("1 minute")]] as const) {
+  it.effect(`R85: \`maxHold\` counts one loss for a job that ${job}`, () =>
+    Effect.gen(function*() {
+      const losses = Effect.map(
+        TestEdition.metrics,
+        (all) => [...all].filter(([name]) => name.startsWith("dlock_lost_total"))
+      )
+      const before = new Map(yield* losses)
+      const call = Effect.flip(Dlock.withLock(Effect.ensuring(Effect.never, cleanup), "k", { maxHold: 100 }))
+      const time = Effect.replicateEffect(Effect.andThen(runForkedFibers, TestClock.adjust("1 second")), 62)
+      yield* linesOf(Effect.all([call, time], { concurrency: 2 }))
+      const counted = (yield* losses).map(([name, count]) => [name, count - (before.get(name) ?? 0)])
+      assert.deepStrictEqual(counted.filter(([, count]) => count !== 0), [["dlock_lost_total MaxHold", 1]])
+    }))
+}
 
 it.effect("The gauge of the oldest shared job moves on as jobs end, and returns to 0", () =>
   Effect.gen(function*() {

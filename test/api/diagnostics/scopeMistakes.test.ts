@@ -50,12 +50,19 @@ describe("a scope that has closed", () => {
     take: Effect.flatMap(pool, (semaphore) => semaphore.take(1))
   }
   for (const [name, take] of Object.entries(takes)) {
-    it.effect(`Work that goes on after \`${name}\` gets one warning`, () =>
+    it.effect(`R83: \`${name}\` dies with a TypeError, leaves the key free, and gets one warning`, () =>
       Effect.gen(function*() {
-        const work = inClosedScope(Effect.andThen(take, Effect.sleep("2 seconds")))
-        const lines = yield* linesOf(Effect.andThen(work, work))
+        const refused = Effect.map(Effect.catchDefect(inClosedScope(take), Effect.succeed), (defect) => {
+          assert.instanceOf(defect, TypeError)
+          assert.match(String(defect), /a scope that has closed cannot hold a lock.*Effect\.scoped/)
+        })
+        const isUnused = Effect.forEach(
+          ["lock", "semaphore"] as const,
+          (kind) => Effect.map(Dlock.inspect("k", kind), ({ used }) => assert.strictEqual(used, 0))
+        )
+        const lines = yield* linesOf(Effect.all([refused, runForkedFibers, refused, runForkedFibers, isUnused]))
         assert.lengthOf(lines, 1)
-        assert.match(lines[0]!, /its scope had already closed.*"k".*Effect\.scoped/)
+        assert.match(lines[0]!, /Work was stopped, because its lock's scope closed.*"k".*Effect\.scoped/)
       }))
   }
 
@@ -67,12 +74,22 @@ describe("a scope that has closed", () => {
       yield* Effect.sleep(100)
     })
 
+  /** The application's layer closes right after its scope. */
+  const inApplication = (program: Program) => Effect.provide(program, Layer.fresh(Dlock.layerMemory))
+
+  it.effect("A standby whose scope closes long before its layer gets one warning", () =>
+    Effect.gen(function*() {
+      const lines = yield* linesOf(Effect.scoped(standby(Dlock.lock("k"), 2_000)))
+      assert.lengthOf(lines, 1)
+      assert.include(lines[0], "Work was stopped, because its lock's scope closed")
+    }))
+
   areQuiet({
-    "a standby at a shutdown": Effect.scoped(standby(Dlock.lock("k"))),
-    "a standby in a layer": Effect.provide(Effect.void, Layer.effectDiscard(standby(Dlock.lock("k")))),
-    "a standby with a timeout": Effect.scoped(standby(Effect.timeout(Dlock.lock("k"), 5_000))),
-    "a guarded standby at a slow shutdown": Effect.scoped(
-      standby(Effect.exit(Effect.flatMap(Dlock.lock("k"), (lock) => lock.guard(Effect.never))), 2_000)
+    "a standby at a shutdown": inApplication(Effect.scoped(standby(Dlock.lock("k")))),
+    "a standby in a layer": inApplication(Effect.provide(Effect.void, Layer.effectDiscard(standby(Dlock.lock("k"))))),
+    "a standby with a timeout": inApplication(Effect.scoped(standby(Effect.timeout(Dlock.lock("k"), 5_000)))),
+    "a standby with its own scope, at a slow shutdown": Effect.scoped(
+      standby(Effect.scoped(Effect.andThen(Dlock.lock("k"), Effect.never)), 2_000)
     ),
     "a fiber that outlives its own scope": Effect.andThen(Effect.scoped(Dlock.once("k")), Effect.sleep("2 seconds"))
   })

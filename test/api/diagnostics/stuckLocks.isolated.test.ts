@@ -113,7 +113,7 @@ describe("a waiter's warning", () => {
   test("`lockDelay` does not count", ({ dlock, lines, play, start }) =>
     Effect.gen(function*() {
       const dead = yield* start({ lockDelay: 5 * minute })
-      yield* Effect.andThen(play(1, dead.dlock.lock("k")), dead.cut)
+      yield* Effect.andThen(play(1, dead.dlock.withLock(Effect.never, "k")), dead.cut)
       let hasRun = false
       yield* play(6 * minute, dlock.withLock(Effect.sync(() => hasRun = true), "k"))
       assert.deepStrictEqual([textsOf(lines, /has waited/), hasRun], [[], true])
@@ -173,7 +173,7 @@ describe("a holder's warning", () => {
     "a release": (dlock) => [dlock.withLock(long, "k")],
     "a hand-over": (dlock) => [Effect.flatMap(dlock.lock("k"), (lock) => Effect.andThen(long, lock.handOver))],
     askRelease: (dlock) => [dlock.withLock(Effect.never, "k"), Effect.andThen(long, dlock.askRelease("k"))],
-    forceRelease: (dlock) => [dlock.lock("k"), Effect.andThen(long, dlock.forceRelease("k"))],
+    forceRelease: (dlock) => [dlock.withLock(Effect.never, "k"), Effect.andThen(long, dlock.forceRelease("k"))],
     "a release of merged keys": (
       dlock
     ) => [dlock.withLock(Effect.sleep(50), "b"), Effect.delay(dlock.withMulti(long, ["a", "b"]), 1)],

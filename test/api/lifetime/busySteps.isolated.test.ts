@@ -24,10 +24,10 @@ const withPromises = async (between: () => unknown): Promise<string> => {
   })
 }
 
-it("A job that only checks its signal runs all its steps, although its lock has expired", async () => {
+it("A job that only checks its signal stops when its lock has expired", async () => {
   let count = 0
   assert.instanceOf(await rejectionOf(withPromises(() => count++)), DlockPromise.LockLostError)
-  assert.strictEqual(count, steps.length)
+  assert.isAtMost(count, 50)
 })
 
 it("`await setImmediate()` between the steps keeps the lock", async () => {

@@ -5,13 +5,14 @@ import { World } from "./search.js"
 
 interface Remedy {
   readonly limits?: DlockPromise.LockOptions
-  readonly passesSignal?: boolean
+  /** Whether the inner call opts out of ending with the outer job's lock. */
+  readonly optsOut?: boolean
   readonly asksRelease?: boolean
   /** How long each job works before it asks for its second lock. */
   readonly workMillis?: number
 }
 
-const play = async ({ asksRelease, limits, passesSignal, workMillis = 500 }: Remedy) => {
+const play = async ({ asksRelease, limits, optsOut, workMillis = 500 }: Remedy) => {
   const world = new World()
   const [one, two, operator] = [await world.instance("a"), await world.instance("b"), await world.process("c")]
   let [running, most, ended] = [0, 0, 0]
@@ -21,9 +22,9 @@ const play = async ({ asksRelease, limits, passesSignal, workMillis = 500 }: Rem
     running--
   }
   const transfer = (locks: DlockPromise.Instance, from: string, to: string) =>
-    locks.withLock(from, async ({ signal }) => {
+    locks.withLock(from, async () => {
       await world.sleep(workMillis)
-      await locks.withLock(to, inner, { ...limits, ...passesSignal && { signal, abortJob: true } })
+      await locks.withLock(to, inner, { ...limits, ...optsOut && { abortJob: false } })
     }, limits).catch(() => {}).then(() => ended++)
   void Promise.all([transfer(one, "a", "b"), transfer(two, "b", "a")])
   await world.elapse(2_000)
@@ -34,10 +35,10 @@ const play = async ({ asksRelease, limits, passesSignal, workMillis = 500 }: Rem
 
 it.for<[Remedy, string]>([
   [{}, "deadlock"],
-  [{ limits: { maxHold: 4_000 } }, "overlap"],
-  [{ limits: { maxHold: 4_000 }, passesSignal: true }, "cured"],
-  [{ asksRelease: true }, "deadlock"],
-  [{ asksRelease: true, passesSignal: true }, "cured"],
+  [{ limits: { maxHold: 4_000 } }, "cured"],
+  [{ limits: { maxHold: 4_000 }, optsOut: true }, "overlap"],
+  [{ asksRelease: true }, "cured"],
+  [{ asksRelease: true, optsOut: true }, "deadlock"],
   [{ limits: { wait: 3_000, maxHold: 4_000 } }, "cured"],
-  [{ limits: { wait: 3_000, maxHold: 4_000 }, workMillis: 1_500 }, "overlap"]
+  [{ limits: { wait: 3_000, maxHold: 4_000 }, workMillis: 1_500 }, "cured"]
 ])("With %j, the result is: %s", async ([remedy, result]) => assert.strictEqual(await play(remedy), result))

@@ -1,4 +1,4 @@
-/** The loss of a scoped lock stops nothing, so the log speaks unless the program knows. */
+/** Where the loss of a scoped lock stops nothing, the log speaks unless the program knows. */
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -23,13 +23,16 @@ const play = async (event: Event, work: Work, options?: Lock.Options) => {
 }
 
 const idle: Work = () => Effect.void
+/** After a `guard`, a loss no longer interrupts the holder. */
+const optOut: Work = (lock) => lock.guard(Effect.void)
+const later = (work: Work): Work => (lock, dlock) =>
+  Effect.andThen(optOut(lock, dlock), Effect.delay(work(lock, dlock), 200))
 
 it.each<[string, Event, Work, Lock.Options?]>([
-  ["an outage", "outage", idle],
-  ["`forceRelease`", "forceRelease", idle],
-  ["`forceRelease` without renewal", "forceRelease", idle, { renew: false }],
-  ["`maxHold`", "nothing", idle, { maxHold: 1_000 }],
-  ["a guard that has ended", "outage", (lock) => lock.guard(lock.check)],
+  ["an outage", "outage", optOut],
+  ["`forceRelease`", "forceRelease", optOut],
+  ["`forceRelease` without renewal", "forceRelease", optOut, { renew: false }],
+  ["`maxHold`", "nothing", optOut, { maxHold: 50 }],
   ["a wait for the loss that was given up", "outage", (lock) => Effect.timeout(lock.lost, 10)]
 ])("G99: A scope that outlasts its lock is logged once, after %s", async (...[, event, work, options]) => {
   const { warnings, world } = await play(event, work, options)
@@ -40,16 +43,17 @@ it.each<[string, Event, Work, Lock.Options?]>([
 
 it.each<[string, Event, Work, Lock.Options?]>([
   ["an expiry without renewal", "nothing", idle, { renew: false }],
-  ["`askRelease`", "askRelease", idle],
+  ["a holder that the loss stops", "outage", idle],
+  ["`askRelease`", "askRelease", optOut],
   ["`release`", "nothing", (lock) => lock.release],
   ["`handOver`", "nothing", (lock) => lock.handOver],
-  ["a scope that closes soon", "forceRelease", () => Effect.delay(Effect.interrupt, 200)],
+  ["a scope that closes soon", "forceRelease", later(() => Effect.interrupt)],
   ["`guard`", "outage", (lock) => lock.guard(Effect.never)],
-  ["a later `guard`", "forceRelease", (lock) => Effect.delay(lock.guard(Effect.never), 200)],
+  ["a later `guard`", "forceRelease", later((lock) => lock.guard(Effect.never))],
   ["`lost`", "outage", (lock) => lock.lost],
-  ["`check`", "forceRelease", (lock) => Effect.delay(lock.check, 200)],
-  ["`extend`", "forceRelease", (lock) => Effect.delay(lock.extend(), 200)],
-  ["`assertHeld`", "forceRelease", (_, dlock) => Effect.delay(dlock.assertHeld("k"), 200)]
+  ["`check`", "forceRelease", later((lock) => lock.check)],
+  ["`extend`", "forceRelease", later((lock) => lock.extend())],
+  ["`assertHeld`", "forceRelease", later((_, dlock) => dlock.assertHeld("k"))]
 ])("G99: No open scope is logged with %s", async (...[, event, work, options]) => {
   assert.isEmpty((await play(event, work, options)).warnings())
 })

@@ -63,8 +63,8 @@ describe("a release inside a lost lock", () => {
   it("R63: A scope that goes on after a loss waits for its later releases", async () => {
     const { hasEnded, world } = await begin((dlock) =>
       Effect.scoped(Effect.all([
-        dlock.lock("lost", { maxHold: 10 }),
-        dlock.lock("lost meanwhile", { maxHold: 150 }),
+        Effect.tap(dlock.lock("lost", { maxHold: 10 }), (lock) => lock.guard(Effect.void)),
+        Effect.tap(dlock.lock("lost meanwhile", { maxHold: 150 }), (lock) => lock.guard(Effect.void)),
         dlock.lock("left to expire", { renew: false, ttl: 150 }),
         Effect.delay(dlock.withLock(Effect.sleep(200), "later"), 50)
       ]))

@@ -1,5 +1,6 @@
 /** `once` and `lock`: which caller gets the lock, in which order, and what is left behind. */
 import { assert, describe } from "@effect/vitest"
+import * as Cause from "effect/Cause"
 import * as Deferred from "effect/Deferred"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
@@ -9,6 +10,7 @@ import * as Scope from "effect/Scope"
 import { livenessMillisMax } from "../../../src/internal/timing/limits.js"
 import type { World } from "../../support/processes.js"
 import { hasEnded, isFree, newKey, untilFree, untilWaiting, withShortTtl } from "../../support/processes.js"
+import { heldAside } from "./scopes.js"
 
 export const acquiring = ({ elapse, makeServer, name, test, ttlMillis }: World): void => {
   describe(`acquiring a lock on ${name}`, () => {
@@ -196,18 +198,22 @@ export const acquiring = ({ elapse, makeServer, name, test, ttlMillis }: World):
         }
       }))
 
-    test("A lock for a scope that has closed, before the call or during it, is free", () =>
+    test("R83: If its scope closes before the call or during it, the caller stops and the lock is free", () =>
       Effect.gen(function*() {
         const { a, key } = yield* setup
         for (const isClosedFirst of [true, false]) {
           const scope = yield* Scope.make()
-          const call = Scope.provide(a.dlock.once(key), scope)
+          const call = Scope.provide(Effect.andThen(a.dlock.once(key), Effect.never), scope)
           if (isClosedFirst) yield* Scope.close(scope, Exit.void)
           const caller = yield* Effect.forkChild(call)
           yield* Effect.yieldNow
           yield* Scope.close(scope, Exit.void)
-          const lock = yield* Fiber.join(caller)
-          assert.strictEqual((yield* Effect.flip(lock.check)).reason, "Released")
+          const exit = yield* Fiber.await(caller)
+          assert(Exit.isFailure(exit))
+          // During the call, the grant can come first.
+          if (isClosedFirst || !Cause.hasInterruptsOnly(exit.cause)) {
+            assert.include(Cause.pretty(exit.cause), "a scope that has closed cannot hold a lock")
+          }
           assert.isTrue(yield* isFree(a.dlock, key))
         }
       }))
@@ -215,7 +221,7 @@ export const acquiring = ({ elapse, makeServer, name, test, ttlMillis }: World):
     test("A crashed holder blocks other callers for no longer than its ttl", () =>
       Effect.gen(function*() {
         const { a, b, key } = yield* withShortTtl(setup)
-        yield* a.dlock.once(key)
+        yield* heldAside(a.dlock.once(key))
         const waiter = yield* Effect.forkChild(b.dlock.lock(key))
         yield* untilWaiting(b.dlock, key, 1)
         yield* a.crash

@@ -21,7 +21,7 @@ export const bodies = ({ elapse, makeServer, name, test }: World): void => {
       const key = yield* newKey
       const semaphore = yield* a.dlock.semaphore(key, { permits: 2 })
       const both = yield* a.dlock.readWriteLock(key)
-      /** Every form with a body. */
+      /** Every form with a body, and `singleton` last. */
       const forms = <A>(body: Effect.Effect<A, unknown>): ReadonlyArray<Effect.Effect<A, unknown>> => [
         a.dlock.withLock(body, key),
         Effect.scoped(Effect.flatMap(a.dlock.once(key), (lock) => lock.guard(body))),
@@ -40,12 +40,14 @@ export const bodies = ({ elapse, makeServer, name, test }: World): void => {
       Effect.gen(function*() {
         const { forms } = yield* setup
         const gate = yield* Deferred.make<string>()
-        for (const form of forms(Effect.forkChild(Deferred.await(gate)))) {
+        // A term of `singleton` stops its forks.
+        const plainForms: typeof forms = (body) => forms(body).slice(0, -1)
+        for (const form of plainForms(Effect.forkChild(Deferred.await(gate)))) {
           const job = yield* form
           assert.strictEqual((yield* Effect.yieldNow.pipe(Effect.andThen(TestEdition.poll(job))))._tag, "None")
         }
         const jobs = yield* Effect.all(
-          forms(Effect.forkChild(Effect.forkChild(Deferred.await(gate)).pipe(Effect.flatMap(Fiber.join))))
+          plainForms(Effect.forkChild(Effect.forkChild(Deferred.await(gate)).pipe(Effect.flatMap(Fiber.join))))
         )
         yield* Deferred.succeed(gate, "done")
         for (const job of jobs) assert.strictEqual(yield* Fiber.join(job), "done")

@@ -187,12 +187,12 @@ export const forks = ({ inPlace }: { readonly inPlace: boolean }): void => {
         yield* jobs.expectRunning("earlier")
       }))
 
-    test("A lock that is lost after `guard` has returned spares the forks", (jobs) =>
-      Effect.gen(function*() {
+    test("A lock that is lost after `guard` has returned spares the forks until its scope closes", (jobs) =>
+      expectLoss(Effect.scoped(Effect.gen(function*() {
         const lock = yield* Dlock.lock("k")
         yield* lock.guard(jobs.fork("job"))
         yield* Effect.all([revoke("k"), runForkedFibers, jobs.expectRunning("job")])
-      }))
+      }))))
   })
 
   it.effect("G77: The loss of one worker's lock spares the forks of the other workers", () =>

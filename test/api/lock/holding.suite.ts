@@ -13,6 +13,7 @@ import { inspect } from "node:util"
 import { Dlock } from "../../../src/index.js"
 import type { World } from "../../support/processes.js"
 import { hasEnded, isFree, newKey, untilFree, untilWaiting, withShortTtl } from "../../support/processes.js"
+import { heldAside } from "./scopes.js"
 
 export const holding = ({ elapse, makeServer, name, servers: count, test, ttlMillis }: World): void => {
   describe(`holding a lock on ${name}`, () => {
@@ -174,7 +175,7 @@ export const holding = ({ elapse, makeServer, name, servers: count, test, ttlMil
     test("G12: A lock whose holder died stays unavailable for its `lockDelay`, and a refusal says why and until when", () =>
       Effect.gen(function*() {
         const { a, b, key } = yield* withShortTtl(setup)
-        yield* a.dlock.once(key, { lockDelay: ttlMillis * 3, metadata: "host 1" })
+        yield* heldAside(a.dlock.once(key, { lockDelay: ttlMillis * 3, metadata: "host 1" }))
         yield* a.crash
         yield* elapse(1.2)
         const error = yield* Effect.flip(b.dlock.once(key))
@@ -201,11 +202,12 @@ export const holding = ({ elapse, makeServer, name, servers: count, test, ttlMil
         const { a, b, key } = yield* withShortTtl(setup)
         const options = { lockDelay: ttlMillis * 2, maxHold: ttlMillis / 2 }
         yield* a.dlock.withLock(Effect.void, key, options)
-        const lock = yield* a.dlock.once(key, options)
+        const lock = yield* heldAside(a.dlock.once(key, options))
         const next = yield* Effect.forkChild(b.dlock.lock(key))
         yield* elapse(1)
         assert.strictEqual(lostReason(yield* Effect.exit(lock.check)), "MaxHold")
-        yield* elapse(1)
+        // The holder has one ttl to stop, and the delay follows that.
+        yield* elapse(2)
         assert.isTrue(Option.isNone(yield* TestEdition.poll(next)))
         yield* elapse(0.7)
         assert.isTrue(yield* hasEnded(next))
@@ -239,11 +241,12 @@ export const holding = ({ elapse, makeServer, name, servers: count, test, ttlMil
     test("G52: `maxHold` ends a lease however often it was renewed", () =>
       Effect.gen(function*() {
         const { a, key } = yield* withShortTtl(setup)
-        const lock = yield* a.dlock.once(key, { maxHold: ttlMillis * 1.5 })
+        const lock = yield* heldAside(a.dlock.once(key, { maxHold: ttlMillis * 1.5 }))
         yield* elapse(1)
         yield* lock.check
         yield* elapse(1)
         assert.strictEqual(lostReason(yield* Effect.exit(lock.check)), "MaxHold")
+        yield* elapse(0.6)
         yield* untilFree(a.dlock, key)
       }))
 
@@ -330,7 +333,7 @@ export const holding = ({ elapse, makeServer, name, servers: count, test, ttlMil
     test("G48: A holder that ignores `askRelease` keeps the lock", () =>
       Effect.gen(function*() {
         const { a, b, key } = yield* withShortTtl(setup)
-        const lock = yield* a.dlock.once(key)
+        const lock = yield* heldAside(a.dlock.once(key))
         assert.strictEqual(yield* b.dlock.askRelease(key), 1)
         assert.strictEqual((yield* Effect.flip(lock.lost)).reason, "Revoked")
         assert.strictEqual((yield* Effect.flip(lock.check))._tag, "LockLostError")
@@ -374,7 +377,7 @@ export const holding = ({ elapse, makeServer, name, servers: count, test, ttlMil
 
     test("G76: An uninterruptible effect outlasts its lost lease, and `withLock` fails at its end", () =>
       Effect.gen(function*() {
-        const { a, b, key } = yield* setup
+        const { a, b, key } = yield* withShortTtl(setup)
         const inside = yield* Deferred.make<void>()
         const gate = yield* Deferred.make<void>()
         let ended = false
@@ -384,7 +387,7 @@ export const holding = ({ elapse, makeServer, name, servers: count, test, ttlMil
         )
         const holder = yield* Effect.forkChild(Effect.exit(a.dlock.withLock(body, key, { maxHold: ttlMillis / 2 })))
         yield* Deferred.await(inside)
-        yield* elapse(1)
+        yield* elapse(1.6)
         yield* untilFree(b.dlock, key)
         const next = yield* b.dlock.once(key)
         assert.isFalse(ended)

@@ -11,6 +11,7 @@ import type { Lock } from "../../../src/index.js"
 import { Dlock } from "../../../src/index.js"
 import type { World } from "../../support/processes.js"
 import { isFree, newKey, untilFree, untilWaiting, withShortTtl } from "../../support/processes.js"
+import { closeWithLoss } from "./scopes.js"
 
 export const multi = ({ elapse, makeServer, name, test, ttlMillis }: World): void => {
   describe(`several keys on ${name}`, () => {
@@ -233,7 +234,7 @@ export const multi = ({ elapse, makeServer, name, test, ttlMillis }: World): voi
         yield* a.crash
         yield* elapse(1.1)
         yield* Effect.scoped(b.dlock.multi(keys))
-        yield* Scope.close(scope, Exit.void)
+        yield* closeWithLoss(scope)
       }))
   })
 }

@@ -51,7 +51,7 @@ describe("scopes, retries and timeouts", () => {
       const { dlock } = yield* start
       const work = Effect.delay(Effect.andThen(dlock.once("k"), isFree(dlock, "k")), "1 second")
       const detached = (effect: typeof work) => Effect.flatMap(Effect.scoped(Effect.forkDetach(effect)), Fiber.join)
-      assert.isTrue(yield* inTestTime(detached(work)))
+      assert.instanceOf(yield* Effect.catchDefect(inTestTime(detached(work)), Effect.succeed), TypeError)
       assert.isFalse(yield* inTestTime(detached(Effect.scoped(work))))
     }))
 

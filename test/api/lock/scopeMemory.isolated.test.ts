@@ -72,7 +72,7 @@ describe("a lock that is released before its scope closes", () => {
       assert.deepStrictEqual(order, ["first: b", "second: bc", "last: abc"])
     }).pipe(Effect.provide(Dlock.layerMemory)))
 
-  it.live("A lock that is granted after its scope has closed is released at once", () =>
+  it.live("R83: A lock that is granted after its scope has closed is released, and its call dies", () =>
     Effect.gen(function*() {
       const scope = yield* Scope.make()
       const holder = yield* Scope.make()
@@ -85,7 +85,7 @@ describe("a lock that is released before its scope closes", () => {
       yield* Effect.repeat(Dlock.inspect("k"), { until: (found) => found.waiting === 1 })
       yield* Scope.close(scope, Exit.void)
       yield* Scope.close(holder, Exit.void)
-      yield* Fiber.join(late)
+      assert.instanceOf(yield* Effect.catchDefect(Fiber.join(late), Effect.succeed), TypeError)
       assert.lengthOf((yield* Dlock.inspect("k")).holders, 0)
     }).pipe(Effect.provide(Dlock.layerMemory)))
 })

@@ -9,6 +9,7 @@ import * as Option from "effect/Option"
 import * as Scope from "effect/Scope"
 import type { World } from "../../support/processes.js"
 import { isFree, newKey, untilFree, untilWaiting, withShortTtl } from "../../support/processes.js"
+import { closeWithLoss } from "./scopes.js"
 
 export const semaphore = ({ elapse, makeServer, name, test }: World): void => {
   describe(`semaphores on ${name}`, () => {
@@ -173,7 +174,7 @@ export const semaphore = ({ elapse, makeServer, name, test }: World): void => {
         assert.strictEqual(yield* two.available, 2)
         assert.isTrue(Option.isSome(yield* two.tryTake(2)))
         assert.isTrue(Option.isNone(yield* two.tryTake(1)))
-        yield* Scope.close(scope, Exit.void)
+        yield* closeWithLoss(scope)
         assert.strictEqual(key, two.key)
       }))
 

@@ -4,6 +4,7 @@ import * as TestEdition from "#test-edition"
 import { assert, it } from "@effect/vitest"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
 import { vi } from "vitest"
 import { Dlock } from "../../../src/index.js"
 
@@ -66,4 +67,14 @@ it.live("If the end of an uninterruptible region cannot be observed, a job witho
     }))
     assert.lengthOf(warnings, 1)
     assert.include(warnings[0], "is not cached")
+  }))
+
+it.live("R83: If an interruption cannot be withdrawn, a lost scoped lock interrupts its holder for good", () =>
+  Effect.gen(function*() {
+    const steps: Array<string> = []
+    const note = (step: string) => Effect.sync(() => steps.push(step))
+    const work = Effect.onInterrupt(Effect.andThen(Dlock.forceRelease("k"), Effect.never), () => note("stops"))
+    const holder = Effect.andThen(Effect.exit(Effect.scoped(Effect.andThen(Dlock.once("k"), work))), note("goes on"))
+    yield* warningsOf(Effect.flatMap(Effect.forkChild(holder), Fiber.await))
+    assert.deepStrictEqual(steps, ["stops", "stops"])
   }))

@@ -15,7 +15,9 @@ import { expectTypeOf } from "vitest"
 
 type AcquireError = DlockError.LockAcquisitionError | DlockError.BackendError | DlockError.InvalidKeyError
 
-expectTypeOf(Effect.scoped(Dlock.once("k"))).toEqualTypeOf<Effect.Effect<Lock.Lock, AcquireError, Dlock.Dlock>>()
+expectTypeOf(Effect.scoped(Dlock.once("k"))).toEqualTypeOf<
+  Effect.Effect<Lock.Lock, AcquireError | DlockError.LockLostError, Dlock.Dlock>
+>()
 
 expectTypeOf(Effect.succeed(1).pipe(Dlock.withLock("k")))
   .toEqualTypeOf<Effect.Effect<number, AcquireError | DlockError.LockLostError, Dlock.Dlock>>()
@@ -60,7 +62,7 @@ type MultiError = DlockError.MultiLockError | DlockError.BackendError | DlockErr
 type PermitError = DlockError.LockAcquisitionError | DlockError.BackendError
 
 expectTypeOf(Effect.scoped(Dlock.multi("a", ["b", "c"]))).toEqualTypeOf<
-  Effect.Effect<Lock.MultiLock, MultiError, Dlock.Dlock>
+  Effect.Effect<Lock.MultiLock, MultiError | DlockError.LockLostError, Dlock.Dlock>
 >()
 
 // @ts-expect-error at least one key
@@ -83,7 +85,7 @@ expectTypeOf(Dlock.semaphore("k", { permits: 2 }))
 declare const semaphore: Semaphore.Semaphore
 
 expectTypeOf(Effect.scoped(semaphore.tryTake(2))).toEqualTypeOf<
-  Effect.Effect<Option.Option<Lock.Lock>, PermitError>
+  Effect.Effect<Option.Option<Lock.Lock>, PermitError | DlockError.LockLostError>
 >()
 
 expectTypeOf(Effect.fail("no" as const).pipe(semaphore.withPermitsIfAvailable(1))).toEqualTypeOf<
@@ -96,7 +98,9 @@ expectTypeOf(semaphore.withPermits(1)((lock) => Effect.succeed(lock.token))).toE
 
 declare const both: ReadWriteLock.ReadWriteLock
 
-expectTypeOf(Effect.scoped(both.write)).toEqualTypeOf<Effect.Effect<ReadWriteLock.WriteLock, PermitError>>()
+expectTypeOf(Effect.scoped(both.write)).toEqualTypeOf<
+  Effect.Effect<ReadWriteLock.WriteLock, PermitError | DlockError.LockLostError>
+>()
 
 expectTypeOf(both.withRead(Effect.succeed(1))).toEqualTypeOf<
   Effect.Effect<number, PermitError | DlockError.LockLostError>
@@ -120,6 +124,11 @@ expectTypeOf(Effect.fail("no" as const).pipe(Dlock.singleton("k", { hold: "1 sec
 
 expectTypeOf(Dlock.singleton("k", (lock) => Effect.succeed(lock.fencingToken))).toEqualTypeOf<
   Effect.Effect<number, PermitError | DlockError.InvalidKeyError, Dlock.Dlock>
+>()
+
+// Each term has its own scope.
+expectTypeOf(Dlock.singleton("k", Effect.asVoid(Effect.scope))).toEqualTypeOf<
+  Effect.Effect<void, PermitError | DlockError.InvalidKeyError, Dlock.Dlock>
 >()
 
 type LookError = DlockError.BackendError | DlockError.InvalidKeyError

@@ -535,8 +535,23 @@ describe("a holder", () => {
   it("G52: `maxHold` counts from when the caller got the lease", () =>
     becomes(held({ deliveredAt: Infinity }), at(100, { _tag: "Delivered" }), held({ deliveredAt: 100 })))
 
-  it("G52: A lease ends when `maxHold` has passed", () =>
-    becomes(held(), at(1_000, "Due", { maxHoldMillis: 1_000 }), over("MaxHold"), ...lost))
+  const limited = { maxHoldMillis: 1_000 }
+  const overdue = (more?: Partial<HeldLease>) => held({ isStopRequested: true, isOverdue: true, ...more })
+
+  it("R85: The holder is asked to stop when `maxHold` has passed", () =>
+    becomes(held(), at(1_000, "Due", limited), overdue(), "NotifyWatchers"))
+
+  it("R85: An overdue lease is still renewed", () =>
+    becomes(overdue(), at(3_000, "Due", limited), overdue({ refreshingSince: 3_000 }), "Refresh"))
+
+  it("R85: The release of an overdue lease counts as its loss", () =>
+    becomes(overdue(), at(2_000, "Released", limited), over("MaxHold"), "CountLoss", "NotifyWatchers"))
+
+  it("G52, R85: An overdue lease ends a ttl after `maxHold`", () =>
+    becomes(overdue({ deadline: until(6_000) }), at(1_000 + ttl, "Due", limited), over("MaxHold"), ...lost))
+
+  it("R85: An overdue lease that reaches its deadline ends because of `maxHold`", () =>
+    becomes(overdue(), at(8_908, "Due", limited), over("MaxHold"), ...lost))
 
   it("A lease is renewed when its alarm rings", () =>
     becomes(held(), at(8_907, "Due"), held({ refreshingSince: 8_907 }), "Refresh"))
