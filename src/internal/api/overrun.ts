@@ -29,7 +29,8 @@ export const warnOfOverrun = (
     })
     return startAfter(start, millis, warn)
   }
-  if (state._tag === "Held") {
+  // After `maxHold` the lease is lost by then, which has its own line.
+  if (state._tag === "Held" && !state.isOverdue) {
     return warnAfter(terms.ttlMillis, `The work under ${keys} was asked to stop, but still holds its lock`)
   }
   return isLost(state)

@@ -71,6 +71,15 @@ describe("a layer that closes under a scoped lock", () => {
     assert.sameMembers(events.slice(1), ["scope fails with Expired", "next starts", "closing succeeds"])
   })
 
+  it("R80: It stops a holder without renewal too, and releases after it", async () => {
+    const { a, closeLayer, events, play, queueNext, start, work } = await makeStage()
+    await start(Effect.andThen(a.once("k", { renew: false }), work("holder")))
+    await queueNext()
+    await play(closeLayer, ttl / 2)
+    assert.strictEqual(events[0], "holder stops")
+    assert.include(events, "next starts")
+  })
+
   it("R83: A layer that the holder has provided inside its scope stops nothing", async () => {
     const { events, note, start } = await makeStage()
     await start(Effect.andThen(Effect.provide(Dlock.once("k"), Dlock.layerMemory), Effect.delay(note("goes on"), 10)))

@@ -1,6 +1,8 @@
 /** A job whose result has yet to do the work would count as a success, and that work would run without the lock. */
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+import * as ManagedRuntime from "effect/ManagedRuntime"
 import { Dlock, DlockPromise } from "../../../src/index.js"
 import { isHeld, rejectionOf } from "./support.js"
 
@@ -32,6 +34,7 @@ it.for<readonly [string, () => unknown]>([
   ["a successful `Exit`", () => Effect.runSyncExit(Effect.void)],
   ["a failed `Exit`", () => Effect.runSyncExit(Effect.fail("refused"))],
   ["a `Fiber`", () => Effect.runFork(Effect.void)],
+  ["a `ManagedRuntime`", () => ManagedRuntime.make(Layer.empty)],
   ["an iterator", () => new Map([[1, 2]]).entries()],
   ["a `Response`", () => new Response("body")],
   ["`null`", () => null]

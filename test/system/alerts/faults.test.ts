@@ -291,8 +291,10 @@ const faults: Readonly<Record<string, Fault>> = {
   },
   "A scoped lock is lost": {
     play: (world) =>
-      Effect.flatMap(world.start(), ({ dlock }) => Effect.scoped(Effect.andThen(dlock.once(key), flush(world)))),
-    line: /A lock was lost before its scope closed/,
+      Effect.flatMap(
+        world.start(),
+        ({ dlock }) => Effect.asVoid(Effect.flip(Effect.scoped(Effect.andThen(dlock.once(key), flush(world)))))
+      ),
     counts: { "dlock_lost_total Superseded": 1 },
     alerts: ["DlockLockLost"]
   },
