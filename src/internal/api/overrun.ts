@@ -55,7 +55,7 @@ export const warnOfOpenScope = (
   if (!isLost(state)) return undefined
   const keys = claims.map(({ key }) => key)
   const consequence = hasStoppedHolder
-    ? "and its work has stopped for good. Run a worker that must survive a loss as `Singleton.layer`"
+    ? "and its holder has stopped for good, but not the other fibers of that scope. Run a worker that must survive a loss as `Singleton.layer`"
     : "so its work can run beside the next holder. Run that work in `lock.guard`, or use `withLock`"
   const warn = engine.logLimit.logOrGather(
     "A lock was lost, but its scope is still open",

@@ -97,7 +97,11 @@ export const releaseAtClose = (hold: Hold, isReported: boolean): Effect.Effect<v
     if (isReported || (bound.isLossKnown && !wasHeld)) return Effect.void
     // A layer often closes just before the scope around it, after all work.
     const isClosed = lease.state._tag === "Ended" && lease.state.isClosed
-    return isClosed || wasLeftToExpire(lease) ? logFailure(bound, error) : Effect.fail(error)
+    // It is logged in any case, because a stream of Effect 3 can drop the failure of a finalizer.
+    return Effect.andThen(
+      logFailure(bound, error),
+      isClosed || wasLeftToExpire(lease) ? Effect.void : Effect.fail(error)
+    )
   }, hold)
 }
 

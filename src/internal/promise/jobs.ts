@@ -19,6 +19,8 @@ export class Run implements Enclosure {
   cronSignal: AbortSignal | undefined
   /** Aborts its signal if that is due. */
   check: (() => void) | undefined
+  /** Whether its call has `abortJob: false`. */
+  mustFinish = false
   hasSettled = false
   /** Whether its synchronous start is on the stack. */
   isStarting = false

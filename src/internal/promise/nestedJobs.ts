@@ -13,11 +13,16 @@ type Stop = (reason: unknown) => void
  */
 export const onOuterLoss = ({ inside, signal }: PromiseCall, stop: Stop): (() => void) | undefined => {
   if (inside.length === 0 && signal === undefined) return undefined
-  const removals = inside.flatMap((run) => [onLossOf(run, stop), onMaxRunOf(run, stop)])
+  // A job that must finish needs the calls inside it too.
+  const shield = inside.findLastIndex(({ mustFinish }) => mustFinish)
+  const removals = inside.slice(Math.max(0, shield)).flatMap((run) => [onLossOf(run, stop), onMaxRunOf(run, stop)])
   // Code under a handle has no async context, so only the handle's signal shows that a call is made there.
-  if (signal) removals.push(onAbort(signal, () => signal.reason instanceof LockLostError && stop(signal.reason)))
+  if (signal) removals.push(onAbort(signal, () => isLoss(signal.reason) && stop(signal.reason)))
   return () => removals.forEach((remove) => remove?.())
 }
+
+/** `handOver` aborts the signal of its handle too. */
+const isLoss = (reason: unknown): boolean => reason instanceof LockLostError && reason.reason !== "Released"
 
 /**
  * A call that begins after the loss is left alone. It may be a refund, a retry, or an unrelated call that has inherited

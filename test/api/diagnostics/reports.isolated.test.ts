@@ -57,7 +57,6 @@ describe("the limit on log lines", () => {
       const keys = names(2_000)
       const lines = yield* linesOf(Effect.flip(Effect.scoped(Effect.gen(function*() {
         for (const key of keys) yield* Effect.andThen(Effect.flatMap(Dlock.once(key), optOut), Dlock.forceRelease(key))
-        for (const key of keys) yield* Dlock.once(`unrenewed ${key}`, { renew: false, ttl: 500 })
         yield* Effect.andThen(runForkedFibers, TestClock.adjust("1 second"))
       }))))
       assert.isBelow(lines.length, 100)

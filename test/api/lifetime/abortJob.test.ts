@@ -143,15 +143,12 @@ describe("a job that waits for its signal under an inner lock", () => {
   })
 })
 
-it("The option needs no signal, `singleton` says once that it has none, and an invalid value is rejected", async () => {
+it("The option needs no signal, and an invalid value is rejected", async () => {
   const { finish, locks, warnings } = await begin()
   const options = { abortJob: true, wait: 1_000 }
-  for (const _ of [1, 2]) {
-    await finish(locks.withLock("k", () => {}, options))
-    await finish(locks.singleton("k", () => {}, options))
-  }
-  assert.lengthOf(warnings, 1)
-  assert.include(warnings[0], "`singleton` ignores unknown options: `abortJob`")
+  await finish(locks.withLock("k", () => {}, options))
+  await finish(locks.singleton("k", () => {}, options))
+  assert.isEmpty(warnings)
   const invalid = locks.withLock("k", () => {}, Object({ abortJob: "always" })).catch(String)
   assert.match(String(await finish(invalid)), /^TypeError.*`abortJob`/)
 })

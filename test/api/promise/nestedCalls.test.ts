@@ -132,7 +132,7 @@ it("G116, R84: The loss reaches every level, and each keeps its key until its jo
   const job = manualJob()
   const { outcome } = await inside(
     outers.lock(locks),
-    () => locks.withLock("middle", () => locks.withLock("inner", job.run), { abortJob: false })
+    () => locks.withLock("middle", () => locks.withLock("inner", job.run))
   )
   await lose()
   await world.elapse(2 * ttl)
@@ -327,5 +327,33 @@ describe("`maxHold`", () => {
       () => locks.withLock("inner", returnsEarly)
     )
     assertLost(await outcomeOf(outcome, maxHold + 10), "MaxHold")
+  })
+})
+
+describe("work that is not stopped", () => {
+  const notesAbort = (world: World): Job => ({ signal }) => world.sleep(500).then(() => signal.aborted)
+
+  it.for<readonly [string, (locks: Locks, job: Job) => Promise<unknown>]>([
+    [
+      "the calls inside its job",
+      (locks, job) => locks.withLock("a", () => locks.withLock("b", job), { abortJob: false })
+    ],
+    ["a singleton", (locks, job) => locks.singleton("a", job, { abortJob: false })]
+  ])("R84: `abortJob: false` also lets %s finish", async ([, call]) => {
+    const { inside, locks, lose, outcomeOf, world } = await begin()
+    const { outcome } = await inside(outers.lock(locks), () => call(locks, notesAbort(world)))
+    await lose()
+    assert.isFalse(await outcomeOf(outcome))
+  })
+
+  it("R84: The hand-over of a handle is no loss for a job that has its signal", async () => {
+    const { locks, outcomeOf, world } = await begin()
+    const acquired = locks.acquire("outer")
+    await outcomeOf(acquired)
+    const handle = await acquired
+    const inner = locks.withLock("inner", notesAbort(world), { signal: handle.signal })
+    await world.elapse(10)
+    await outcomeOf(handle.handOver())
+    assert.deepStrictEqual([handle.signal.aborted, await outcomeOf(inner)], [true, false])
   })
 })

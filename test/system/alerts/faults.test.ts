@@ -295,6 +295,7 @@ const faults: Readonly<Record<string, Fault>> = {
         world.start(),
         ({ dlock }) => Effect.asVoid(Effect.flip(Effect.scoped(Effect.andThen(dlock.once(key), flush(world)))))
       ),
+    line: /A lock was lost before its scope closed/,
     counts: { "dlock_lost_total Superseded": 1 },
     alerts: ["DlockLockLost"]
   },
