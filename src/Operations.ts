@@ -67,6 +67,12 @@ export interface LeaseInspection {
   readonly waiting: number
   /** The highest fencing token given out so far; 0 when none is remembered. */
   readonly lastFencingToken: number
+  /**
+   * How long its server still grants no new locks after a restart or a failover (`graceAfterRestart`). Absent otherwise.
+   *
+   * @since 4.20.0
+   */
+  readonly grace?: Duration.Duration
 }
 
 /**
@@ -178,6 +184,12 @@ export interface Server {
   readonly isReplica: boolean
   /** The `maxmemory-policy` by which a full server can evict held locks. `undefined` if it never evicts them. */
   readonly evictsBy: string | undefined
+  /**
+   * How long it still grants no new locks after a restart or a failover (`graceAfterRestart`). Absent otherwise.
+   *
+   * @since 4.20.0
+   */
+  readonly grace?: Duration.Duration
   /** Why a server of a quorum does not respond, while a majority does. Nothing else is known of it then. */
   readonly failure?: string
 }

@@ -46,7 +46,8 @@ const describe = (inspection: Inspection): string => {
   const holders = holdersOf(inspection)
   const expired = holders.filter(isExpired).length
   const cache = cacheOf(inspection)
-  const idle = cache === undefined ? "free" : "cached"
+  const grace = inspection.kind === "flight" ? undefined : inspection.grace
+  const idle = cache !== undefined ? "cached" : grace === undefined ? "free" : "no holder"
   const what = [
     ...holders.length > expired ? [count(holders.length - expired, "holder")] : [],
     ...expired > 0 ? [count(expired, "expired lease")] : []
@@ -54,7 +55,8 @@ const describe = (inspection: Inspection): string => {
   return [
     `${inspection.kind} "${printable(inspection.key)}": ${what}, ${waitingIn(inspection)} waiting`,
     ...holders.map(describeHolder),
-    ...cache === undefined ? [] : [describeCache(cache)]
+    ...cache === undefined ? [] : [describeCache(cache)],
+    ...grace === undefined ? [] : [`  Redis grants no new locks for another ${formatDuration(grace)} (grace period)`]
   ].join("\n")
 }
 

@@ -33,11 +33,11 @@ const fleetDuration = (...names: Parameters<typeof fleetFlag>): Flag.Flag<Durati
 
 const prefix = fleetFlag("prefix", "DLOCK_PREFIX", "The `prefix` of your programs").pipe(Flag.withDefault("dlock"))
 
-const graceAfterRestart = fleetDuration(
+const graceAfterRestart = toDuration(fleetFlag(
   "grace-after-restart",
   "DLOCK_GRACE_AFTER_RESTART",
   "The `graceAfterRestart` of your programs: how long a restarted Redis grants nothing new"
-)
+)).pipe(Flag.withDefault(undefined))
 
 const lockDelay = fleetDuration(
   "lock-delay",
@@ -89,7 +89,7 @@ export const connected = ({ commandTimeout = Duration.seconds(3), ttl = Duration
       lockDelay,
       prefix,
       ttl,
-      ...Duration.isZero(graceAfterRestart) ? {} : { graceAfterRestart },
+      graceAfterRestart,
       ...replicas === 0 ? {} : { replicas: { count: replicas, timeout: confirmationTimeout(ttl) } }
     }).pipe(
       Layer.provide(PubSubLayer.layer),

@@ -21,11 +21,13 @@ export const health = ({ scheduler, store }: Engine): Effect.Effect<Operations.H
   Effect.map(store.servers, (servers) => ({
     isSubscribed: scheduler.subscribed,
     // The store reports more fields than the public type has.
-    servers: servers.map(({ address, evictsBy, failure, isReplica, version }) => ({
-      ...{ address, version, isReplica, evictsBy },
+    servers: servers.map(({ address, evictsBy, failure, graceMillis, isReplica, version }) => ({
+      ...{ address, version, isReplica, evictsBy, ...graceOf(graceMillis) },
       ...(failure === undefined ? {} : { failure })
     }))
   }))
+
+const graceOf = (millis: number | undefined) => millis === undefined ? {} : { grace: Duration.millis(millis) }
 
 export const inspect = <K extends Key.Kind>(
   stores: Stores,
@@ -78,7 +80,8 @@ const toLock = (
     used: found.used,
     holders: holders.map((holder) => ({ ...toHolder(holder), permits: holder.permits, of: holder.limit })),
     waiting: found.waiting,
-    lastFencingToken: found.lastFence
+    lastFencingToken: found.lastFence,
+    ...graceOf(found.graceMillis)
   }
   return kind === "readWriteLock"
     ? {

@@ -1,5 +1,5 @@
 import type * as Effect from "effect/Effect"
-import { logWarning } from "../diagnostics/log.js"
+import { logWarning, quoted } from "../diagnostics/log.js"
 import { nameOf } from "../port/key.js"
 import type { Acquired } from "../port/store.js"
 
@@ -17,7 +17,9 @@ export class LimitWarnings {
       this.warned.add(name)
       this.fork(
         logWarning(
-          `The semaphore "${claim.key}" is used with ${claim.limit} permits here and with ${limit} elsewhere. ` +
+          `The semaphore ${
+            quoted([claim.key])
+          } is used with ${claim.limit} permits here and with ${limit} elsewhere. ` +
             "The latest request sets the limit. Configure the same number in all processes"
         )
       )

@@ -8,6 +8,7 @@ import type { LockLostError } from "../../DlockError.js"
 import { BackendError, LockAcquisitionError } from "../../DlockError.js"
 import { messageOf } from "../diagnostics/foreignErrors.js"
 import { stepsInARow } from "../util/evidence.js"
+import { escaped } from "../util/listed.js"
 import type { Answer, Failed, Holder } from "./store.js"
 
 /** Creates an error without stack frames. It is returned as a value, so its stack would not help anyone. */
@@ -53,18 +54,30 @@ export const notAcquired = (
     ...(holder?.shutBy ? { shutBy: holder.shutBy } : {})
   })
 
-/** The refusal of a ticket. Its fields are the same for every cause, so only the message tells a grace apart. */
-export const ticketOver = (
-  [{ key, retryAfter, shutBy }]: NonEmptyReadonlyArray<LockAcquisitionError>
-): LockAcquisitionError => {
-  const error = notAcquired(key, "TicketOver", Duration.zero)
-  if (shutBy === "graceAfterRestart" && retryAfter !== undefined) {
-    error.message = `The ticket for "${key}" is unused, but Redis grants no locks for another ${
-      Duration.format(retryAfter)
-    } because of \`graceAfterRestart\`. Delay the job.`
+export const ticketOver = ([{ key }]: NonEmptyReadonlyArray<LockAcquisitionError>): LockAcquisitionError =>
+  notAcquired(key, "TicketOver", Duration.zero)
+
+/** The cause of a call that has failed during a grace (R42, restart grace). */
+class InGrace extends Error {
+  constructor(readonly leftMillis: number) {
+    super(
+      `it has just started or failed over, and grants no new locks for another ${Math.ceil(leftMillis / 1_000)} s ` +
+        "(`graceAfterRestart`)"
+    )
+    this.stack = `Error: ${this.message}`
   }
-  return error
 }
+
+export const inGrace = (leftMillis: number): BackendError =>
+  new BackendError({
+    operation: "acquire",
+    reason: "RefusedForNow",
+    outcome: "NotApplied",
+    cause: new InGrace(leftMillis)
+  })
+
+export const graceLeftIn = (error: unknown): number | undefined =>
+  error instanceof BackendError && error.cause instanceof InGrace ? error.cause.leftMillis : undefined
 
 export const overLimit = (
   key: string,
@@ -99,7 +112,7 @@ export const keepsExpiring = (key: string, runs: number, lastReason: LockLostErr
     "acquire",
     "Timeout",
     "Unknown",
-    `the lease on "${key}" ran out in ${runs} runs of the job in a row. ` +
+    `the lease on "${escaped(key)}" ran out in ${runs} runs of the job in a row. ` +
       (lastReason === "MaxHold"
         ? "The job takes longer than `maxHold`, so raise that limit or shorten the job"
         : `If the job blocks the event loop, use a \`ttl\` of at least twice its longest step. ${stepsInARow}`)

@@ -67,4 +67,4 @@ const withoutDurations = (value: unknown): unknown => {
 }
 
 /** SAFETY: an inspection has only plain objects, arrays, primitives and durations. */
-const inMillis = <A>(inspection: A): InMillis<A> => withoutDurations(inspection) as InMillis<A>
+export const inMillis = <A>(inspection: A): InMillis<A> => withoutDurations(inspection) as InMillis<A>

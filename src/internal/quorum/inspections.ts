@@ -30,7 +30,10 @@ export const mergeInspections = (
     }
   }
   const maxOf = (numbers: ReadonlyArray<number>): number => Math.max(0, ...numbers)
+  // Locks are granted again when a majority has left its grace.
+  const graceMillis = all.map(({ seen }) => seen.graceMillis ?? 0).sort((a, b) => a - b)[members.majority - 1]
   return {
+    ...graceMillis ? { graceMillis } : {},
     limit: defined(all[0], "a majority has answered").seen.limit,
     used: maxOf(all.map(({ seen }) => seen.used)),
     waiting: all.reduce((sum, { seen }) => sum + seen.waiting, 0),

@@ -25,6 +25,7 @@ import type {
   Store,
   Waiting
 } from "../port/store.js"
+import { isGrace } from "../port/store.js"
 import type { Stores } from "../port/stores.js"
 import { currentFiber, makeFork } from "../runtime/fibers.js"
 import { makeAlarm } from "../timing/alarm.js"
@@ -117,9 +118,6 @@ class QuorumStore implements Stores {
       repairs: new MemberRepairs(context, (items) => this.refresh({ items, subscribed: true }))
     }
   }
-
-  readonly ready: NonNullable<Store["ready"]> = (targets) =>
-    this.members.untilMajority((store) => store.ready?.(targets) ?? Effect.void)
 
   readonly acquire: Store["acquire"] = (request) =>
     Effect.suspend(() => {
@@ -220,7 +218,7 @@ class QuorumStore implements Stores {
 
   /** R42 (restart grace): a caller does not wait for a restarted member if another one grants new locks. */
   private isInGrace(member: number, holder: Holder | undefined): boolean {
-    return holder?.shutBy === "graceAfterRestart" && this.members.noteGrace(member, holder.endsMillis)
+    return isGrace(holder) && this.members.noteGrace(member, holder.endsMillis)
   }
 
   /**

@@ -179,3 +179,15 @@ export const electionsWithoutQueueMax = 4
 
 /** How long to keep retrying `forget` on a member that is unreachable. */
 export const retryForgetMillis = 60_000
+
+/** A holder that can reach Redis notices a loss much sooner, so a long `ttl` must not stop all locks for that long. */
+export const defaultGraceMillisMax = 30_000
+
+/** How often a process that uses locks renews the note of the grace (R42, restart grace). */
+export const notePollMillis = 60_000
+
+/** When a waiter asks again after a grace that this process cannot explain yet. */
+export const unexpectedGraceMillis = 100
+
+/** The longest pause of a call that waits for the end of a grace without queueing. */
+export const graceRetryMillisMax = 1_000

@@ -14,4 +14,8 @@ export const listed = <A>(
   return items.length > listedMax ? shown + more(items.length - listedMax) : shown
 }
 
-export const shorten = (key: string): string => key.length <= 64 ? key : `${key.slice(0, 61)}...`
+/** Keys and metadata can come from users, and messages end up in logs and terminals. */
+export const escaped = (text: string): string =>
+  text.replace(/\p{Cc}/gu, (character) => `\\u{${character.charCodeAt(0).toString(16)}}`)
+
+export const shorten = (key: string): string => escaped(key.length <= 64 ? key : `${key.slice(0, 61)}...`)

@@ -15,10 +15,6 @@ export const isOutage = (error: unknown): boolean => {
       return temporary.includes(field("reason")) && field("outcome") !== undefined
     case "LockLostError":
       return field("reason") === "Unreachable"
-    case "LockAcquisitionError":
-      return field("shutBy") === "graceAfterRestart"
-    case "MultiLockError":
-      return [field("failed")].flat().some(isOutage)
     default:
       return false
   }

@@ -7,7 +7,7 @@ import { monotonic } from "../../timing/clock.js"
 import type { Client, ClusterClient } from "../driver/driver.js"
 import * as Driver from "../driver/driver.js"
 import { listen } from "../driver/events.js"
-import { slotsCount } from "../driver/slots.js"
+import { slotOf, slotsCount } from "../driver/slots.js"
 import type { Unanswered } from "../leases/unanswered.js"
 import { makeUnanswered } from "../leases/unanswered.js"
 import type { Transport } from "../redisStore.js"
@@ -99,7 +99,10 @@ class ClientNodes extends Router {
       epoch: this.epoch,
       unanswered: this.unanswered,
       node: { hashTag: () => this.hashTagIn(name) },
-      clusterClient: { clientOfServer: () => this.serverOf(name) }
+      clusterClient: {
+        clientOfServer: () => this.serverOf(name),
+        hasSlotOf: (key) => this.cluster.slots[slotOf((this.cluster.options.keyPrefix ?? "") + key)]?.[0] === name
+      }
     })
     return { serverClock, store }
   }

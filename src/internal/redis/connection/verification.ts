@@ -87,6 +87,7 @@ const identify: Check = ({ client, hasEnded, needsPrimary, now, onServer, prefix
   const sentAt = now()
   const onReply = (server: Server | undefined, failure?: Failure): void => {
     if (failure !== undefined) return done({ _tag: "OtherData", failure })
+    if (server?.isSentinel) return done({ _tag: "Failed", failure: Failures.atSentinel, sentAt })
     if (needsPrimary && server?.isReplica) return done({ _tag: "Replica", server })
     if (!hasEnded()) onServer(server, sentAt)
     done()

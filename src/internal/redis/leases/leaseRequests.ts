@@ -11,7 +11,6 @@ import type { BatchKind, Terms } from "../sending/batch.js"
 import type { BatchRequest, Request } from "../sending/request.js"
 import { tooLate } from "../sending/request.js"
 import type { Sender } from "../sending/sender.js"
-import type * as Grace from "./grace.js"
 import type { Note } from "./leaseReplies.js"
 import { acquiredOf, leftOf, notesOf, targetAt, withoutNotes } from "./leaseReplies.js"
 import type { Unanswered } from "./unanswered.js"
@@ -19,7 +18,6 @@ import type { Unanswered } from "./unanswered.js"
 /** What these requests need of their store. */
 export interface Context {
   readonly sender: Pick<Sender, "send">
-  readonly watch: Grace.Watch | undefined
   /** Increases each time the connection closes. A command that is answered in its own epoch was sent only once. */
   readonly epoch: () => number
   readonly unanswered: Unanswered
@@ -97,7 +95,6 @@ abstract class GrantRequest<In> implements Request<In, AcquireReply, Acquired> {
     }
     if (reply._tag === "Noted") context.settle(reply.unsettled.map((index) => targetAt(claims, index)))
     const acquired = acquiredOf(reply, claims)
-    context.watch?.onAnswer(acquired.answer)
     // R15 (tombstones): the caller does not leave after a refusal, but an earlier copy of this acquire may still
     // arrive. This leave writes the tombstone.
     return acquired.answer._tag === "Refused" && context.unanswered.tombstoneUntil(token) > 0

@@ -22,7 +22,7 @@ export interface Options extends Omit<Context, "keysOf" | "settle" | "onNotes"> 
 }
 
 export const make = (options: Options): Omit<Store, "servers"> => {
-  const { fork, inbox, prefix, sender, subscriber, unanswered, watch } = options
+  const { fork, inbox, prefix, sender, subscriber, unanswered } = options
 
   /**
    * All keys of one lock share its hash tag (see internal/port/key.ts). `:fence` is the lock's whole record, a hash,
@@ -125,7 +125,6 @@ export const make = (options: Options): Omit<Store, "servers"> => {
   return {
     inbox: subscriber.inbox,
     probe: subscriber.probe,
-    ready: watch && (() => watch.ready),
     acquire,
     refresh,
     leave: (items) => sender.send(new Leave(context, items)),

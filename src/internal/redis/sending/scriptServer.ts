@@ -20,8 +20,10 @@ export interface Options {
   readonly epoch: () => number
   readonly isClusterNode: boolean
   /** What the server has said about itself, in its answer to `INFO`. */
-  readonly identity: () => Pick<Server, "evictsBy" | "isClustered"> | undefined
+  readonly identity: () => Pick<Server, "isClustered"> | undefined
   readonly highWater: HighWaterKeys | undefined
+  /** R86 (pins): whether scripts pin, and the policy by which the server evicts. */
+  readonly pins: () => { readonly isOn: boolean; readonly evictsBy: string | undefined }
   /** R42 (restart grace): adds how long the server was watched to a command. */
   readonly addGrace: (keys: Array<string>, args: Array<string | number>) => void
 }
@@ -108,13 +110,14 @@ export class ScriptServer {
    * records must keep their day, scripts only read what other connections have left in it.
    */
   private highWaterFor(key = ""): string {
-    const { highWater, identity, isClusterNode } = this.options
+    const { highWater, identity, isClusterNode, pins } = this.options
     if (highWater === undefined) return "highwater"
-    const server = identity()
-    const isClustered = isClusterNode || server?.isClustered
-    // A proxy can move a key away from its mark, and `volatile-ttl` would evict held locks before anything else.
-    const keepsDay = !isClustered && this.separatesHashTags || server?.evictsBy === "volatile-ttl"
-    return `highwater ${keepsDay ? "r" : "rw"} ${isClustered ? highWater.beside(key) : highWater.ofServer}`
+    const [isClustered, { evictsBy, isOn }] = [isClusterNode || identity()?.isClustered, pins()]
+    // A proxy can move a key away from its mark. Without pins, `volatile-ttl` would evict held locks before anything else.
+    const keepsDay = !isClustered && this.separatesHashTags || evictsBy === "volatile-ttl" && !isOn
+    return `highwater ${keepsDay ? "r" : isOn ? "rp" : "rw"} ${
+      isClustered ? highWater.beside(key) : highWater.ofServer
+    }`
   }
 
   /** A server that has forgotten one script has probably forgotten all. */

@@ -27,5 +27,6 @@ return function(keys, offer, tick, step, expiresAt)
   call("HDEL", keys.record, "")
   call("HSET", keys.record, "record", offer, "tick", tick, "step", step, "at", nowDigits)
   call("PEXPIREAT", keys.record, expiresAt)
+  if pinsKey then pcall(pin, keys.record, expiresAt) end
   return "Advanced", offer
 end

@@ -84,14 +84,15 @@ end
 ---@param isProven boolean whether a majority has granted the lease, with that fence
 ---@param delayMillis integer how long the lock stays unavailable if the lease is lost (R48, lock delay)
 ---@return Granted | Waiting | Refused | Gone | Late | Noted
+---@pins
 return function(claims, token, notAfter, ttlMillis, livenessMillis, wait, subscribed, inbox, metadata, fence,
     isProven, delayMillis)
   if now >= notAfter then return "Late" end
   local owner = formatOwner(subscribed, delayMillis, inbox, metadata)
   local ends, found = now + ttlMillis + delayMillis, nil
   -- R24 (majorities): before it restarted, this server may have agreed to a higher fence, and lost it.
-  if fence ~= "0" and graceUntil > fence / 1000 and not isProven then fence = "0" end
-  if not isProven and graceUntil <= now then
+  if fence ~= "0" and graceUntil() > fence / 1000 and not isProven then fence = "0" end
+  if not isProven and graceUntil() <= now then
     local freeFence, isGranted = fence == "0" and microDigits or fence
     isGranted, found = grantFreeClaims(claims, token, ends, owner, freeFence)
     if isGranted then

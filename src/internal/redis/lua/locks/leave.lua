@@ -68,6 +68,7 @@ end
 ---@param inbox string of the process that sends this
 ---@param items LeavingToken[]
 ---@return (Holder | Waiter | Absent | Failed | Unsettled | Told)[]
+---@pins
 return function(locks, inbox, items)
   if isOneRelease(items) then
     local keys = {}

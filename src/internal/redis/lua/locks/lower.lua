@@ -7,6 +7,7 @@
 ---@param token string
 ---@param permits integer
 ---@return Lowered
+---@pins
 return function(keys, token, permits)
   local lock = openLock(keys, token)
   if lock.isVersion1 then return "Lowered", { "Gone" }, 0 end

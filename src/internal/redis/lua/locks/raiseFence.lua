@@ -4,6 +4,7 @@
 ---@param fence digits
 ---@return Held | Waiting | Gone
 ---@label raise
+---@pins
 return function(keys, token, fence)
   local lock = openLock(keys, token)
   local kind, ends, _, permits, about = findToken(lock, token)

@@ -49,6 +49,7 @@ end
 ---@param subscribed boolean
 ---@param items RefreshedToken[]
 ---@return (Held | Waiting | Gone | Failed | Unsettled)[]
+---@pins
 return function(locks, subscribed, items)
   if #items > 1 and #items == #locks then
     local renewed = renewSole(locks, items)

@@ -41,6 +41,7 @@ end
 ---@param from integer the lowest fence
 ---@param after string empty, or `next` of the previous call
 ---@return Revoked
+---@pins
 return function(keys, fence, asks, from, after)
   local lock, revoked = openLock(keys, ""), 0
   if lock.isVersion1 and lock.others ~= "0" then

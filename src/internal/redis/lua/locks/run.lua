@@ -50,8 +50,8 @@ end
 -- Whether `grantFree` may answer a request with these terms. R24 (majorities): `acquire` handles a fence from before
 -- the end of the grace, and a proven one.
 function isPlainAcquire(acquireTerms)
-  return acquireTerms.notAfter > now and graceUntil <= now and not acquireTerms.isProven
-    and (acquireTerms.fence == "0" or graceUntil <= acquireTerms.fence / 1000)
+  return acquireTerms.notAfter > now and graceUntil() <= now and not acquireTerms.isProven
+    and (acquireTerms.fence == "0" or graceUntil() <= acquireTerms.fence / 1000)
     and (acquireTerms.permits == acquireTerms.limit or acquireTerms.permits - acquireTerms.limit < 0)
 end
 
@@ -133,6 +133,7 @@ return function(inbox)
       end
     end
   end
+  withPins()
   if not answers then return nowMicros end
   for i = 1, count do answers[i] = answers[i] or DONE end
   return cjson.encode({ text(now), microDigits, answers })

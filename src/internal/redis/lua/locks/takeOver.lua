@@ -10,6 +10,7 @@
 ---@param metadata string
 ---@param delayMillis integer
 ---@return Granted | Refused | Gone | Late
+---@pins
 return function(keys, reservation, token, notAfter, ttlMillis, subscribed, inbox, metadata, delayMillis)
   if now >= notAfter then return "Late" end
   local lock = openLock(keys, token)
@@ -20,11 +21,17 @@ return function(keys, reservation, token, notAfter, ttlMillis, subscribed, inbox
     if answer[1] ~= "Held" then return "Gone" end
     return "Granted", answer[2], { answer[3] }
   end
-  local kind, ends, _, permits, about = findToken(lock, reservation)
+  local kind, ends, fence, permits, about = findToken(lock, reservation)
   local limit, _, itsInbox = parseEntryTail(about or "0 0 - ")
   local isReserved = kind == "h" and itsInbox == "-" and ends > now
   if not isReserved then return "Refused", { { "Blocker", 0, -1, 0, "" } } end
-  if graceUntil > now then return "Refused", { { "Blocker", 0, graceUntil - now, 0, "" } } end
+  -- R42 (restart grace): this server may have lost an earlier adoption. The ticket must outlast the grace.
+  if graceUntil() > now then
+    ends = math.max(ends, graceUntil() + ttlMillis)
+    if reservation ~= lock.holder then placeToken(lock, reservation, LEASES + ends, ends) end
+    writeToken(lock, reservation, kind, ends, fence, permits, about)
+    return "Refused", { { "Blocker", 0, graceUntil() - now, 0, "" } }
+  end
   -- R15 (tombstones): no copy of its acquire can restore the reservation.
   placeToken(lock, reservation, ASIDE + notAfter, notAfter)
   if reservation == lock.holder then lock.held = 0 else lock.others = lock.others - permits end

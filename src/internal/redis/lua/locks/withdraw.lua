@@ -17,6 +17,7 @@ end
 ---@param locks LockKeys[]
 ---@param items WithdrawingToken[]
 ---@return (Held | Gone | Failed | Unsettled)[]
+---@pins
 return function(locks, items)
   local opened, replies = openAll(locks, items), {}
   for i, item in ipairs(items) do replies[i] = stepOn(opened, item, withdrawToken, item) end

@@ -27,7 +27,7 @@ function firstEnd(lock)
       if kind and not (ends and ends <= otherEnds) then ends, fence, about = otherEnds, otherFence, otherAbout end
     end
   end
-  if graceUntil > now and not (ends and ends > graceUntil) then return graceUntil - now, 0, "" end
+  if graceUntil() > now and not (ends and ends > graceUntil()) then return graceUntil() - now, 0, "" end
   if not ends then return -1, 0, "" end
   local _, _, _, metadata, delay = parseEntryTail(about)
   return ends - now, ends - delay > now and fence or "-" .. fence, metadata

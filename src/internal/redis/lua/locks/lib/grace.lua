@@ -8,7 +8,9 @@
 
 -- Whether this is still the watched server: the same process, which has not taken over from another primary since.
 function isWatchedServer(run, former, history)
-  local info = call("INFO", "replication")
+  local info = redis.pcall("INFO", "replication")
+  -- Renewals and releases must work if `INFO` is taken away. The next poll reports that.
+  if type(info) ~= "string" then return false end
   -- No other primary has the same history. But it also changes when the first replica connects.
   if string.match(info, "master_replid:(%w+)") == history then return true end
   if string.match(call("INFO", "server"), "run_id:(%w+)") ~= run then return false end
@@ -26,13 +28,20 @@ end
 
 hasGraceArgument = string.find(ARGV[#ARGV], "^grace ")
 
--- The end of the grace, or 0.
----@rare
-graceUntil = hasGraceArgument and (function()
+-- The end of the grace once it is known, or 0 without one.
+knownGraceUntil = not hasGraceArgument and 0 or nil
+
+function findGraceUntil()
   local grace, watched, run, former, history, createdAt =
     string.match(ARGV[#ARGV], "^grace (%d+) (%d+) (%w*) (%w*) (%w*) (%S*)$")
-  local isKnown = isWatchedServer(run, former, history)
+  local isKnown = run ~= "" and isWatchedServer(run, former, history)
   -- In a quorum, this server can have lost its data without a restart, while the other servers still have theirs.
   if isKnown and createdAt ~= "" then isKnown = select(3, readNote(KEYS[#KEYS])) == createdAt end
   return now + grace - (isKnown and watched or 0)
-end)() or 0
+end
+
+-- `INFO` costs half as much as a grant, so only a script that may grant reads it.
+function graceUntil()
+  knownGraceUntil = knownGraceUntil or findGraceUntil()
+  return knownGraceUntil
+end

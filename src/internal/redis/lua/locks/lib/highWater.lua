@@ -1,13 +1,16 @@
 --- R65 (the high-water mark): one hash stands for the last fences of all records that have expired.
 ---
---- One argument follows the script's own, before that of a grace: the word `highwater`, `rw` or `r`, and the name. The
---- name is not among the KEYS, because an ACL or a proxy that refuses it would then refuse the whole script. For the
---- same reason, every command on it uses pcall.
+--- One argument follows the script's own, before that of a grace: the word `highwater`, `rw`, `rp` or `r`, and the
+--- name. The name is not among the KEYS, because an ACL or a proxy that refuses it would then refuse the whole script.
+--- For the same reason, every command on it uses pcall.
 
 highWaterArgument = ARGV[hasGraceArgument and #ARGV - 1 or #ARGV]
 
+-- R86 (pins): `rp` is like `rw`, on a server that may evict keys with an expiry.
+isPinning = string.sub(highWaterArgument, 1, 13) == "highwater rp "
+
 -- Whether the mark may stand for the records that this script writes.
-mayRaiseHighWater = string.sub(highWaterArgument, 1, 13) == "highwater rw "
+mayRaiseHighWater = isPinning or string.sub(highWaterArgument, 1, 13) == "highwater rw "
 
 -- The name of the mark, if there is one.
 highWaterKey = mayRaiseHighWater and string.sub(highWaterArgument, 14)

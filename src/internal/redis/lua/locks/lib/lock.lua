@@ -123,7 +123,7 @@ function hasExpired(lock)
 end
 
 -- The permits for waiters and new callers. R42 (restart grace): there are none during a grace.
-function freePermits(lock) return graceUntil > now and 0 or lock.limit - lock.others - lock.held end
+function freePermits(lock) return graceUntil() > now and 0 or lock.limit - lock.others - lock.held end
 
 -- Reads the entry of a token that is in the order: kind, ends, number, permits, and the rest; or nothing.
 function readToken(lock, token)

@@ -32,7 +32,7 @@ end
 -- delay). It writes what `leaveLock` and `settleLock` would. Returns the replies, or nothing.
 function handOff(keys, inbox, token, found)
   local sweepAt, till, last, place, holder = readHeld(found)
-  if holder ~= token or graceUntil > now then return nil end
+  if holder ~= token or graceUntil() > now then return nil end
   local next, score = unpack(redis.pcall("ZRANGE", keys.order, "0", "0", "WITHSCORES"))
   -- R44 (expiries first): a script that stopped halfway can have left the holder itself in the queue, with its entry as
   -- a waiter.

@@ -1,0 +1,52 @@
+--- R86 (pins): a `volatile-*` policy evicts only keys that have an expiry. On such a server, the keys of a held lock
+--- are pinned: they have no expiry, and a sorted set beside the high-water mark notes the one that they should have.
+---
+--- Scripts set expiries as on any server, and pin only as their last step. If Redis refuses that, the expiry stays.
+
+PINS = ":pins"
+
+-- The name of the sorted set, on a server that needs one.
+pinsKey = isPinning and highWaterKey .. PINS
+
+-- Fails while the slot moves, unless both keys are here. A second copy of the set would make the move fail.
+function requireBesidePins(key)
+  if string.sub(highWaterKey, -1) == "}" then call("EXISTS", pinsKey, key) end
+end
+
+function pin(key, till)
+  requireBesidePins(key)
+  call("ZADD", pinsKey, till, key)
+  if type(redis.pcall("PERSIST", key)) ~= "number" then call("ZREM", pinsKey, key) end
+end
+
+-- Pins a lock that is held. Any other pinned key gets its expiry back, which deletes it if that time has passed. The
+-- record has the last word, because a release that knows no pins may have extended it.
+function reviewPin(key)
+  local order, found = string.gsub(key, ":fence$", ":order"), redis.pcall("HMGET", key, "#", "#1")
+  local sweepAt, others, till = string.match(found[1] or "", "^2 (%d+) (%d+) %d+ ([1-9]%d*) ")
+  if till and till + 0 > now and (found[2] or others ~= "0") then
+    pin(key, till)
+    return sweepAt ~= "0" and call("PERSIST", order)
+  end
+  local noted = call("ZSCORE", pinsKey, key)
+  if not noted then return end
+  requireBesidePins(key)
+  -- Only a lock's record has its expiry in it. Any other key that has one again was written without pins.
+  if till or not found.err and redis.pcall("PTTL", key) == -1 then
+    if sweepAt ~= "0" then call("PEXPIREAT", order, till or noted) end
+    call("PEXPIREAT", key, till or noted)
+  end
+  call("ZREM", pinsKey, key)
+end
+
+-- Reviews the locks of this script, and then more overdue pins than it can have added (R21, everything expires).
+-- Returns its argument.
+function withPins(reply)
+  ---@rare
+  if pinsKey then
+    for at = 1, #KEYS, 2 do pcall(reviewPin, KEYS[at]) end
+    local overdue = redis.pcall("ZRANGEBYSCORE", pinsKey, "0", nowDigits, "LIMIT", "0", #KEYS + 16)
+    for _, key in ipairs(overdue) do pcall(reviewPin, key) end
+  end
+  return reply
+end
