@@ -11,6 +11,7 @@ import { randomUUID } from "node:crypto"
 import * as Memory from "../../src/internal/memory/memoryStore.js"
 import * as Key from "../../src/internal/port/key.js"
 import type { Target } from "../../src/internal/port/store.js"
+import type * as Grace from "../../src/internal/redis/leases/grace.js"
 import type * as Lua from "../../src/internal/redis/lua/generated.js"
 import type { Script } from "../../src/internal/redis/lua/script.js"
 import * as Connection from "../../src/internal/redis/ownClients/ioredis.js"
@@ -37,12 +38,9 @@ export interface RedisProcess extends Process {
   readonly inbox: string
 }
 
-export interface RedisOptions {
+export interface RedisOptions extends Grace.Options {
   readonly prefix?: string
   readonly commandTimeout?: Duration.Input
-  readonly graceMillis?: number
-  /** As for a server of a quorum. */
-  readonly losesWithData?: boolean
   /** The url for the subscriber, if it differs from the url for commands. */
   readonly pubSubUrl?: string
   /** Sends nothing to the server before that. */
@@ -79,7 +77,7 @@ export const connectRedis = (
       prefix,
       commandTimeout: Duration.fromInputUnsafe(commandTimeout),
       graceMillis: options.graceMillis,
-      losesWithData: options.losesWithData,
+      graceFor: options.graceFor,
       inboxId
     })
     if (!options.isDeaf) assert.deepStrictEqual(yield* nextTold(store.inbox), { _tag: "Subscribed" })

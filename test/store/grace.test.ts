@@ -3,7 +3,7 @@ import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { randomUUID } from "node:crypto"
 import { slotOf, tagOf } from "../../src/internal/redis/driver/slots.js"
-import type { Age } from "../../src/internal/redis/lua/generated.js"
+import type { Identity } from "../../src/internal/redis/leases/watch.js"
 import { age } from "../../src/internal/redis/lua/generated.js"
 import { Redis } from "../support/lua/redis.js"
 import { redisUrl } from "../support/needs.js"
@@ -18,9 +18,9 @@ const setup = Effect.gen(function*() {
   const url = redisUrl()
   const redis = yield* openClient(url)
   const prefix = randomUUID()
-  const connect = (graceMillis?: number, losesWithData = false) =>
+  const connect = (graceMillis?: number, graceFor?: "Emptied") =>
     Effect.map(
-      connectRedis(url, { prefix, losesWithData, ...graceMillis && { graceMillis } }),
+      connectRedis(url, { prefix, graceFor, ...graceMillis && { graceMillis } }),
       (one) => new Client(one, "k")
     )
   const young = yield* connect(long)
@@ -28,7 +28,6 @@ const setup = Effect.gen(function*() {
   const [run, former, createdAt] = ((yield* Effect.repeat(noted, { until: (text) => text !== null })) ?? "").split(" ")
   yield* Effect.promise(() => redis.hset(`${prefix}:server`, "age", `${run} ${former} ${createdAt} ${2 * long}`))
   const [plain, old] = [yield* connect(), yield* connect(long)]
-  yield* old.store.ready!([target("k")])
   return { young, old, plain, connect, loseNote: Effect.promise(() => redis.del(`${prefix}:server`)) }
 })
 
@@ -82,8 +81,7 @@ describe("a server that may have started anew", () => {
   it.live("R42: A server of a quorum that has lost its data grants nothing, before any process has noticed", () =>
     Effect.gen(function*() {
       const { connect, loseNote, old } = yield* setup
-      const member = yield* connect(long, true)
-      yield* member.store.ready!([target("k")])
+      const member = yield* connect(long, "Emptied")
       granted(yield* member.once("A", { key: "before" }))
       yield* loseNote
       assert.deepInclude(refused(yield* member.once("B"))[0].holder, { shutBy: "graceAfterRestart" })
@@ -102,7 +100,7 @@ describe("a server that may have started anew", () => {
     }))
 })
 
-const unknown = { run: "", former: "", history: "", createdAt: "", watchedMillis: 0, uptimeMillis: 0 }
+const unknown = { run: "", former: "", history: "", node: "", createdAt: "", replacedAt: 0 }
 
 describe("the note about how long a server was watched", () => {
   const make = () => {
@@ -114,10 +112,11 @@ describe("the note about how long a server was watched", () => {
     /** A process reports how long it has watched the server that an earlier answer named. */
     const ask = (
       watchedMillis: number,
-      seen: Omit<Age, "_tag"> = unknown,
+      seen: Identity = unknown,
       losesWithData = false
     ) => {
-      const input = { ...seen, keys: ["server"] as const, watchedMillis, losesWithData }
+      const known = { ...seen, watchedMillis, unseenMillis: 0, mayMove: false }
+      const input = { keys: ["server"] as const, known, losesWithData, expires: false, isReadOnly: false }
       const reply = redis.call("EVAL", age.lua, "1", ...age.keys(input), ...age.args(input).map(String))
       const decoded = age.decode(reply)
       if (decoded._tag === "Failure") return assert.fail(`unreadable: ${String(reply)}`)
@@ -130,7 +129,7 @@ describe("the note about how long a server was watched", () => {
   it("The note keeps the longest time that any process has watched the server", () => {
     const { ask } = make()
     const seen = ask(0)
-    assert.deepInclude(seen, { run: "a", watchedMillis: 0, uptimeMillis: 0 })
+    assert.deepInclude(seen, { run: "a", watchedMillis: 0, replacedAt: 0 })
     assert.strictEqual(ask(500, seen).watchedMillis, 500)
     assert.strictEqual(ask(300, seen).watchedMillis, 500)
     assert.strictEqual(ask(0).watchedMillis, 500)

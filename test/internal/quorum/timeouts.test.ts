@@ -3,15 +3,15 @@ import { assert, describe } from "@effect/vitest"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import { BackendError } from "../../../src/DlockError.js"
-import { Dlock } from "../../../src/index.js"
 import * as Memory from "../../../src/internal/memory/memoryStore.js"
 import { Members } from "../../../src/internal/quorum/members.js"
 import * as QuorumStore from "../../../src/internal/quorum/quorumStore.js"
 import * as Grace from "../../../src/internal/redis/leases/grace.js"
+import { Watch } from "../../../src/internal/redis/leases/watch.js"
 import type { Age } from "../../../src/internal/redis/lua/generated.js"
 import type { Sender } from "../../../src/internal/redis/sending/sender.js"
 import * as Assembly from "../../../src/internal/service.js"
-import { day, now, test } from "../../support/virtualProcesses.js"
+import { now, test } from "../../support/virtualProcesses.js"
 import { wrapStore } from "../../support/wrapStore.js"
 
 const timedOut = new BackendError({ operation: "any", reason: "Timeout", outcome: "Unknown", cause: "silent" })
@@ -114,7 +114,9 @@ const unwatched: Age = {
   history: "",
   createdAt: "",
   watchedMillis: 0,
-  uptimeMillis: 0
+  node: "",
+  replacedAt: 0,
+  replacedMillis: 0
 }
 
 describe("R42: the polls of `graceAfterRestart`", () => {
@@ -127,37 +129,9 @@ describe("R42: the polls of `graceAfterRestart`", () => {
           Effect.andThen(Effect.map(now, (at) => polls.push(at)), read(unwatched))
         const grace = yield* Grace.make({ graceMillis })
         // SAFETY: nothing else of it is used here.
-        grace!.watch({ send } as unknown as Sender, () => "note")
+        new Watch(grace!, { sender: { send } as unknown as Sender, noteKey: () => "note", isIdentified: () => true })
         yield* Effect.sleep(graceMillis + 3 * after)
         assert.deepStrictEqual([polls[2]! - polls[1]!, polls.at(-1)! - polls.at(-2)!], [during, after])
-      }))
-  }
-})
-
-describe("R42: calls that do not queue, during a grace of 30 s", () => {
-  const delays = [["a restart", { run: "b", uptimeMillis: 0 }, 0], ["a failover", { former: "b" }, 30_300]] as const
-  for (const [event, change, delay] of delays) {
-    test(`After ${event} they ask Redis after ${delay} ms, and a call with a short \`wait\` asks immediately`, () =>
-      Effect.gen(function*() {
-        let age: Age = { ...unwatched, watchedMillis: day, uptimeMillis: day }
-        const send = ({ read }: { readonly read: (age: Age) => Effect.Effect<void> }) => Effect.suspend(() => read(age))
-        const grace = yield* Grace.make({ graceMillis: 30_000 })
-        // SAFETY: nothing else of it is used here.
-        const watch = grace!.watch({ send } as unknown as Sender, () => "note")
-        // The store in memory has no grace, so a job starts as soon as its call asks.
-        const store = wrapStore(yield* (yield* Memory.makeServer()).connect("a"), (command) => command)
-        const dlock = yield* Assembly.make({ ...store, ready: () => watch.ready }, {})
-        yield* watch.poll
-        age = { ...age, ...change, watchedMillis: 0 }
-        yield* watch.poll
-        const startedAt = yield* Effect.all([
-          Effect.andThen(dlock.once("a"), now),
-          Effect.andThen(Dlock.withLockIfAvailable(Effect.void, "b"), now),
-          Effect.andThen(Effect.flatMap(Dlock.semaphore("c", { permits: 2 }), ({ tryTake }) => tryTake()), now),
-          dlock.withLock(now, "d", { wait: 0 }),
-          dlock.withLock(now, "e", { wait: 1 })
-        ], { concurrency: "unbounded" }).pipe(Effect.provideService(Dlock.Dlock, dlock))
-        assert.deepStrictEqual(startedAt, [delay, delay, delay, delay, 0])
       }))
   }
 })

@@ -10,6 +10,7 @@ export interface Context {
   /** The server's clock, in microseconds. */
   readonly micros: number
   readonly info: () => string
+  readonly node: () => string | undefined
   readonly receivers: (channel: string) => number
   readonly publish: (channel: string, message: string) => number
 }
@@ -150,6 +151,16 @@ const pttl: Command["run"] = ({ database }, [, key = ""]) => {
   return entry === undefined ? -2 : entry.expiresAt === Infinity ? -1 : entry.expiresAt - database.millis()
 }
 
+const persist: Command["run"] = ({ database }, [, key = ""]) =>
+  (database.get(key)?.expiresAt ?? Infinity) === Infinity ? 0 : expireAt(database, key, Infinity)
+
+const cluster: Command["run"] = ({ node }, [, what = ""]) => {
+  const id = node()
+  if (id === undefined) throw new Refusal("ERR This instance has cluster support disabled")
+  if (what.toUpperCase() !== "MYID") throw new Refusal(`ERR unknown subcommand '${what}'. Try CLUSTER HELP.`)
+  return id
+}
+
 const typeOf: Command["run"] = ({ database }, [, key = ""]) => {
   const value = database.get(key)?.value
   const name = typeof value === "string" ? "string" : value instanceof Map ? "hash" : "zset"
@@ -169,6 +180,7 @@ const shrinks = (arity: number, run: Command["run"]): Command => ({ arity, write
 export const commands: Readonly<Record<string, Command>> = {
   TIME: looks(1, ({ micros }) => [String(Math.floor(micros / 1_000_000)), String(micros % 1_000_000)]),
   INFO: looks(-1, ({ info }) => info()),
+  CLUSTER: looks(-2, cluster),
   PUBSUB: looks(-2, pubsub),
   PUBLISH: looks(3, ({ publish }, [, channel = "", message = ""]) => publish(channel, message)),
   TYPE: looks(2, typeOf),
@@ -178,6 +190,7 @@ export const commands: Readonly<Record<string, Command>> = {
     -2,
     ({ database }, [, ...keys]) => keys.filter((key) => database.get(key) !== undefined && database.delete(key)).length
   ),
+  PERSIST: shrinks(2, persist),
   PEXPIREAT: shrinks(3, ({ database }, [, key = "", millis = ""]) => expireAt(database, key, toInteger(millis))),
   PEXPIRE: shrinks(
     3,

@@ -16,8 +16,10 @@ export interface RedisOptions {
   readonly micros: () => number
   /** If false, keys never expire. */
   readonly keysExpire?: boolean
-  /** The reply to INFO. */
+  /** The reply to INFO, whichever section is asked for. */
   readonly info?: () => string
+  /** The reply to CLUSTER MYID. Without one, the server is not in a cluster. */
+  readonly node?: () => string | undefined
   readonly receivers?: (channel: string) => number
   readonly publish?: (channel: string, message: string) => number
   readonly onChange?: (key: string) => void
@@ -50,6 +52,7 @@ export class Redis {
       database: this.database,
       micros: options.micros(),
       info: options.info ?? (() => ""),
+      node: options.node ?? (() => undefined),
       receivers: options.receivers ?? (() => 0),
       publish: options.publish ?? (() => 0)
     }

@@ -112,7 +112,7 @@ export const connect = (
       ...{ link, epoch: link.epoch, now: () => timeline.now, serverClock: makeServerClock() },
       unanswered: makeUnanswered(link.epoch, () => 0, 0),
       // Such a client gets no batches, which the model cannot read.
-      clusterClient: { clientOfServer: () => undefined }
+      clusterClient: { clientOfServer: () => undefined, hasSlotOf: () => true }
     })
     return { dlock: yield* Assembly.make(store, { commandTimeout }), logs, server }
   })
