@@ -62,8 +62,8 @@ export const Ticket: Edition.Codec<
  * Takes over a lock that another process handed over with {@link Lock.Lock.handOver handOver}, ahead of all waiters and
  * with a new fencing token. The lock is held until the scope closes.
  *
- * Fails with reason `TicketOver` if the ticket is no longer valid: it was adopted before, its `ttl` has passed, another
- * process asked for the release of the lock, or Redis is in its grace period after a restart (`graceAfterRestart`). A
+ * Fails with reason `TicketOver` if the ticket is no longer valid: it was adopted before, its `ttl` has passed, or another
+ * process asked for the release of the lock. A
  * call that failed with {@link BackendError}, outcome `Unknown`, may have used the ticket.
  *
  * After `TicketOver`, a queue job should use {@link Lock.withLockIfAvailable withLockIfAvailable}, and delay itself if
