@@ -1,2 +1,2 @@
 export * from "effect3/Array"
-export { isNonEmptyArray as isArrayNonEmpty } from "effect3/Array"
+export { isNonEmptyArray as isArrayNonEmpty, isNonEmptyReadonlyArray as isReadonlyArrayNonEmpty } from "effect3/Array"
