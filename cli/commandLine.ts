@@ -20,6 +20,7 @@ import * as fs from "node:fs"
 import { constants } from "node:os"
 import * as path from "node:path"
 import { isatty } from "node:tty"
+import { escaped } from "../src/internal/util/listed.js"
 import { board } from "./board/command.js"
 import { cron } from "./cron/command.js"
 import { forget } from "./forget/command.js"
@@ -32,7 +33,6 @@ import { exitCodeOf, formatError } from "./shared/errors.js"
 import { toJson } from "./shared/json.js"
 import { dlock } from "./shared/settings.js"
 import { afterOutput } from "./shared/streams.js"
-import { printable } from "./shared/view.js"
 import { top } from "./top/command.js"
 
 const root = dlock.pipe(
@@ -55,7 +55,7 @@ const detailsOf = (error: unknown): object => {
 
 const printError = (error: unknown, advice = ""): void => {
   const message = `${formatError(error)}${advice}`
-  process.stderr.write(`${isJson() ? toJson({ ...detailsOf(error), message }) : `dlock: ${printable(message)}`}\n`)
+  process.stderr.write(`${isJson() ? toJson({ ...detailsOf(error), message }) : `dlock: ${escaped(message)}`}\n`)
 }
 
 /** Reports a usage error in one line, because a full page of help would bury it. */

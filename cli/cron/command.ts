@@ -5,12 +5,12 @@ import * as Effect from "effect/Effect"
 import * as Dlock from "../../src/Dlock.js"
 import type { CronRecord, Crons } from "../../src/internal/cron/access.js"
 import { cronsOf } from "../../src/internal/cron/access.js"
+import { escaped } from "../../src/internal/util/listed.js"
 import { dueFootnote, holderOf, isDue, iso, nextTickOf, resultOf } from "../shared/cronView.js"
 import { causeOf } from "../shared/errors.js"
 import { toJson } from "../shared/json.js"
 import { startsWith } from "../shared/listing.js"
 import { connected, dlock } from "../shared/settings.js"
-import { printable } from "../shared/view.js"
 
 interface Entry {
   readonly key: string
@@ -31,7 +31,7 @@ const read = (crons: Crons, key: string, json: boolean): Effect.Effect<ReadonlyA
     Effect.map(({ now, record }) => record === undefined ? [] : [{ key, record, now }]),
     Effect.catchIf(isUnreadable, (error) => {
       const message = `Cannot read the cron job "${key}": ${causeOf(error)}.`
-      return Effect.as(Console.error(json ? toJson({ key, message }) : `dlock: ${printable(message)}`), [])
+      return Effect.as(Console.error(json ? toJson({ key, message }) : `dlock: ${escaped(message)}`), [])
     })
   )
 
@@ -61,7 +61,7 @@ const cellsOf = (entry: Entry): ReadonlyArray<string> => {
 }
 
 const tableOf = (entries: ReadonlyArray<Entry>): ReadonlyArray<string> => {
-  const rows = [header, ...entries.map((entry) => cellsOf(entry).map(printable))]
+  const rows = [header, ...entries.map((entry) => cellsOf(entry).map(escaped))]
   const widths = header.map((_, at) => rows.reduce((width, row) => Math.max(width, row[at]?.length ?? 0), 0))
   return [
     ...rows.map((row) => row.map((cell, at) => cell.padEnd(Math.min(widths[at] ?? 0, widthMax))).join("  ").trimEnd()),
@@ -79,7 +79,7 @@ export const cron = Command.make("cron", { startsWith }, ({ startsWith }) =>
     if (lines.length > 0) yield* Console.log(lines.join("\n"))
     if (keys.length === 0 && !json) {
       const filter = startsWith === "" ? "" : ` whose key starts with "${startsWith}"`
-      yield* Console.error(printable(`dlock: Found no cron job${filter} under the prefix "${prefix}".`))
+      yield* Console.error(escaped(`dlock: Found no cron job${filter} under the prefix "${prefix}".`))
     }
   }).pipe(Effect.provide(connected()))).pipe(
     Command.withDescription(

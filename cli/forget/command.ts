@@ -4,15 +4,15 @@ import * as Command from "effect/cli/Command"
 import * as Console from "effect/Console"
 import * as Effect from "effect/Effect"
 import * as Dlock from "../../src/Dlock.js"
+import { escaped } from "../../src/internal/util/listed.js"
 import { toJson } from "../shared/json.js"
 import { connected, dlock } from "../shared/settings.js"
-import { printable } from "../shared/view.js"
 
 const input = { id: Argument.String("id").pipe(Argument.withDescription("The id that the program passes to fanout")) }
 
 const summary = (id: string, wasCached: boolean, isRunning: boolean): string =>
   [
-    wasCached ? `Deleted the cached result of "${printable(id)}".` : `"${printable(id)}" has no cached result.`,
+    wasCached ? `Deleted the cached result of "${escaped(id)}".` : `"${escaped(id)}" has no cached result.`,
     ...isRunning ? ["The result of the running job will not be cached."] : []
   ].join(" ")
 

@@ -5,11 +5,12 @@ import * as Console from "effect/Console"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Dlock from "../../src/Dlock.js"
+import { escaped } from "../../src/internal/util/listed.js"
 import { kindFlag, kinds } from "../shared/flags.js"
 import { toJson } from "../shared/json.js"
 import { connected, dlock } from "../shared/settings.js"
 import type { Inspection } from "../shared/view.js"
-import { count, delayOf, formatDuration, holdersOf, isExpired, printable, waitingIn } from "../shared/view.js"
+import { count, delayOf, formatDuration, holdersOf, isExpired, waitingIn } from "../shared/view.js"
 import { showCron } from "./cron.js"
 
 const cacheOf = (inspection: Inspection) => inspection.kind === "flight" ? inspection.cached : undefined
@@ -38,7 +39,7 @@ const describeHolder = (holder: ReturnType<typeof holdersOf>[number]): string =>
       : `${formatDuration(remaining)} left`,
     ...fencingToken === undefined ? [] : [`fencing token ${fencingToken}`],
     ...isKept ? ["finished, key reserved"] : [],
-    ...metadata === "" ? [] : [printable(metadata)]
+    ...metadata === "" ? [] : [escaped(metadata)]
   ].join(", ")
 }
 
@@ -53,7 +54,7 @@ const describe = (inspection: Inspection): string => {
     ...expired > 0 ? [count(expired, "expired lease")] : []
   ].join(", ") || idle
   return [
-    `${inspection.kind} "${printable(inspection.key)}": ${what}, ${waitingIn(inspection)} waiting`,
+    `${inspection.kind} "${escaped(inspection.key)}": ${what}, ${waitingIn(inspection)} waiting`,
     ...holders.map(describeHolder),
     ...cache === undefined ? [] : [describeCache(cache)],
     ...grace === undefined ? [] : [`  Redis grants no new locks for another ${formatDuration(grace)} (grace period)`]

@@ -4,18 +4,18 @@ import * as Effect from "effect/Effect"
 import * as Dlock from "../../src/Dlock.js"
 import type { CronRecord } from "../../src/internal/cron/access.js"
 import { cronsOf } from "../../src/internal/cron/access.js"
+import { escaped } from "../../src/internal/util/listed.js"
 import { dueFootnote, holderOf, isDue, iso, nextTickOf, resultOf, stateWords } from "../shared/cronView.js"
-import { printable } from "../shared/view.js"
 
 const describe = (key: string, record: CronRecord, now: number): string => {
   const { attempt, before, schedule, state, tick } = record
   const holder = holderOf(record)
   return [
-    `cron "${printable(key)}": ${printable(schedule)}`,
+    `cron "${escaped(key)}": ${escaped(schedule)}`,
     ...state === "New"
       ? []
       : [`  latest tick ${iso(tick)}: ${resultOf(record)}${attempt > 0 ? `, attempt ${attempt}` : ""}`],
-    ...holder === undefined ? [] : [`  ran on ${printable(holder)}`],
+    ...holder === undefined ? [] : [`  ran on ${escaped(holder)}`],
     ...before === "New" ? [] : [`  the tick before: ${stateWords[before]}`],
     `  next tick ${nextTickOf(record, now)}`,
     ...isDue(record, now) ? [dueFootnote] : []

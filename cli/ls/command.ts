@@ -2,18 +2,18 @@
 import * as Command from "effect/cli/Command"
 import * as Effect from "effect/Effect"
 import type * as Dlock from "../../src/Dlock.js"
+import { escaped } from "../../src/internal/util/listed.js"
 import { kindFlag, kinds } from "../shared/flags.js"
 import { printList, startsWith } from "../shared/listing.js"
 import { connected, dlock } from "../shared/settings.js"
 import { keepHeapSmall } from "../shared/smallHeap.js"
-import { printable } from "../shared/view.js"
 import type { Place } from "./otherPrefixes.js"
 import { findPrefixes } from "./otherPrefixes.js"
 
 const describePlace = ({ keyPrefix, prefix }: Place): string => {
-  const name = `"${printable(prefix)}"`
+  const name = `"${escaped(prefix)}"`
   if (keyPrefix === undefined) return name
-  return `${name} (${keyPrefix === "" ? "without keyPrefix" : `with keyPrefix=${printable(keyPrefix)}`} in the URL)`
+  return `${name} (${keyPrefix === "" ? "without keyPrefix" : `with keyPrefix=${escaped(keyPrefix)}`} in the URL)`
 }
 
 /** A wrong prefix looks like an idle system. */
@@ -21,10 +21,10 @@ const explainEmptyList = (prefix: string, { kinds = [], startsWith = "" }: Dlock
   Effect.map(findPrefixes, (places) => {
     const others = places.filter((place) => place.prefix !== prefix || place.keyPrefix !== undefined).map(describePlace)
     const advice = others.length === 0 ? "" : ` This database has locks under ${others.slice(0, 10).join(", ")}.`
-    const what = startsWith === "" ? "nothing" : `no key that starts with "${printable(startsWith)}"`
+    const what = startsWith === "" ? "nothing" : `no key that starts with "${escaped(startsWith)}"`
     const ofKind = kinds.length === 1 ? ` with --kind ${kinds[0]}` : ""
     const scope = " It lists only keys that are held or waited for, and no cached results or idle cron jobs."
-    process.stderr.write(`dlock: Found ${what}${ofKind} under the prefix "${printable(prefix)}".${scope}${advice}\n`)
+    process.stderr.write(`dlock: Found ${what}${ofKind} under the prefix "${escaped(prefix)}".${scope}${advice}\n`)
   })
 
 export const ls = Command.make("ls", { startsWith, kinds: kindFlag(kinds) }, (options) =>

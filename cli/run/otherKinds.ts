@@ -2,9 +2,9 @@
 import * as Console from "effect/Console"
 import * as Effect from "effect/Effect"
 import * as Dlock from "../../src/Dlock.js"
+import { escaped } from "../../src/internal/util/listed.js"
 import type { Kind } from "../../src/Operations.js"
 import { lockKinds } from "../shared/flags.js"
-import { printable } from "../shared/view.js"
 
 const names: Record<Kind, string> = {
   lock: "a plain lock",
@@ -19,9 +19,7 @@ export const warnOfOtherKinds = (key: string, own: Kind): Effect.Effect<void, ne
     (kind) =>
       Effect.flatMap(Dlock.inspect(key, kind), ({ holders, waiting }) =>
         holders.length + waiting === 0 ? Effect.void : Console.error(
-          `dlock: warning: "${printable(key)}" is also in use as ${names[kind]}, which does not exclude ${
-            names[own]
-          }. ` +
+          `dlock: warning: "${escaped(key)}" is also in use as ${names[kind]}, which does not exclude ${names[own]}. ` +
             "Use the same kind wherever you use this key."
         )),
     { concurrency: "unbounded", discard: true }

@@ -4,14 +4,14 @@ import * as Logger from "effect/Logger"
 import type * as Redacted from "effect/Redacted"
 import * as References from "effect/References"
 import type { BackendError } from "../../src/DlockError.js"
+import { escaped } from "../../src/internal/util/listed.js"
 import * as RedisLayer from "../../src/RedisLayer.js"
 import { formatError } from "./errors.js"
-import { printable } from "./view.js"
 
 const subject = "effect-dlock: option `url`"
 
 export const warn = (text: string): void =>
-  void process.stderr.write(`dlock: warning: ${printable(formatError(text))}.\n`)
+  void process.stderr.write(`dlock: warning: ${escaped(formatError(text))}.\n`)
 
 /** Drops all other log lines, because problems with the connection are reported once, at the end. */
 const urlLogger = Layer.merge(

@@ -1,6 +1,6 @@
 /** Writes JSON for programs that read the output of `dlock`. */
 import * as Duration from "effect/Duration"
-import { controls } from "./view.js"
+import { controls } from "../../src/internal/util/listed.js"
 
 /** Turns a duration into milliseconds, and adds that to its name. */
 const plain = (value: unknown): unknown => {

@@ -6,6 +6,7 @@ import type * as Lock from "../../Lock.js"
 import type { CronOptions } from "../../Singleton.js"
 import * as Options from "../api/options.js"
 import { messageOf } from "../diagnostics/foreignErrors.js"
+import { excerpt, inQuotes } from "../util/listed.js"
 import type { Plan } from "./rules/due.js"
 import type { Ticks } from "./rules/ticks.js"
 import { ticksOf } from "./rules/ticks.js"
@@ -39,6 +40,9 @@ const zoneOf = (name: unknown): DateTime.TimeZone =>
     () => Options.invalid("timeZone", `the name of a time zone, such as "Europe/Berlin"`, name)
   )
 
+/** Lists of every value in every field have 600 characters. */
+const expressionLengthMax = 4096
+
 const parse = (expression: unknown, zone: DateTime.TimeZone): Ticks => {
   const invalid = (problem: string) =>
     new TypeError(
@@ -46,10 +50,10 @@ const parse = (expression: unknown, zone: DateTime.TimeZone): Ticks => {
         `"0 3 * * *" or "*/15 8-18 * * mon-fri". With six fields, the second comes first`
     )
   if (typeof expression !== "string") throw invalid(`must be a string, not a value of type ${typeof expression}`)
+  const shown = inQuotes(excerpt(expression))
+  if (expression.length > expressionLengthMax) throw invalid(`${shown} has over ${expressionLengthMax} characters`)
   const ticks = Result.try(() => ticksOf(expression, zone))
-  if (Result.isFailure(ticks)) throw invalid(`${JSON.stringify(expression)} is invalid (${messageOf(ticks.failure)})`)
-  if (Result.isFailure(Result.try(() => ticks.success.after(0)))) {
-    throw invalid(`${JSON.stringify(expression)} names no date that exists`)
-  }
+  if (Result.isFailure(ticks)) throw invalid(`${shown} is invalid (${messageOf(ticks.failure)})`)
+  if (Result.isFailure(Result.try(() => ticks.success.after(0)))) throw invalid(`${shown} names no date that exists`)
   return ticks.success
 }

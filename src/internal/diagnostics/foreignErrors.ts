@@ -4,6 +4,7 @@
  */
 import * as Edition from "#edition"
 import type * as Cause from "effect/Cause"
+import { inQuotes } from "../util/listed.js"
 import { isDlockError } from "./ownErrors.js"
 
 /**
@@ -61,7 +62,7 @@ const headlineLengthMax = 500
 
 /** The tag or name of a failure, and its message. */
 export const headlineOf = (error: unknown): string => {
-  const quote = (text: string) => JSON.stringify(text.slice(0, headlineLengthMax))
+  const quote = (text: string) => inQuotes(text.slice(0, headlineLengthMax))
   if (typeof error !== "object" || error === null) return quote(messageOf(error))
   const name = readText(error, "_tag") ?? readText(error, "name") ?? "an object"
   const message = readText(error, "message")

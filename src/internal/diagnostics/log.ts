@@ -1,7 +1,7 @@
 /** Every log line of the library has the annotation `package`, by which users can filter it. */
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
-import { listed } from "../util/listed.js"
+import { inQuotes, listed } from "../util/listed.js"
 import { redact, redactCause } from "./foreignErrors.js"
 
 /** A logger that throws costs the line, but must not end the call or the background loop that logs it. */
@@ -19,7 +19,7 @@ export const logWarning = logWith(Effect.logWarning)
 export const logError = logWith(Effect.logError)
 
 /** Keys for a log line, with their line breaks escaped. */
-export const quoted = (keys: ReadonlyArray<string>): string => listed(keys, (key) => JSON.stringify(key))
+export const quoted = (keys: ReadonlyArray<string>): string => listed(keys, inQuotes)
 
 /** Names of options for a log line. */
 export const inBackticks = (names: ReadonlyArray<string>): string => names.map((name) => `\`${name}\``).join(", ")

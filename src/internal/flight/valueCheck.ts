@@ -7,6 +7,7 @@
  * objects lose their class.
  */
 import * as Predicate from "effect/Predicate"
+import { excerpt, inQuotes } from "../util/listed.js"
 import { addsNothing, builtInOf, isDriverList } from "./builtIns.js"
 
 /** Explains why a value is not JSON, such as `$.user.link is an instance of URL, which is not JSON`. */
@@ -36,7 +37,7 @@ const explain = (value: unknown, allows: Walk["allows"]): string | undefined => 
 }
 
 const pathSegment = (key: string | number): string =>
-  typeof key === "number" ? `[${key}]` : /^[A-Za-z_$][\w$]*$/.test(key) ? `.${key}` : `[${JSON.stringify(key)}]`
+  typeof key === "number" ? `[${key}]` : /^[A-Za-z_$][\w$]*$/.test(key) ? `.${key}` : `[${inQuotes(excerpt(key))}]`
 
 const flawOf = (value: unknown, walk: Walk): Flaw | undefined => {
   switch (typeof value) {

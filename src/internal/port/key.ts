@@ -8,7 +8,7 @@
 import * as Result from "effect/Result"
 import { InvalidKeyError } from "../../DlockError.js"
 
-const maxBytes = 1024
+export const maxBytes = 1024
 
 const utf8 = new TextEncoder()
 
@@ -24,12 +24,15 @@ export type LeaseKind = "lock" | "semaphore" | "readWriteLock"
 /** Identifies a lock, semaphore, read-write lock or flight within a process. */
 export const nameOf = ({ key, kind }: { readonly kind: Kind; readonly key: string }): string => `${kind}:${key}`
 
+/** UTF-8 needs 1 to 3 bytes for a UTF-16 unit, so the bytes of most texts need not be counted. */
+export const isTooLong = (text: string): boolean =>
+  text.length * 3 > maxBytes && (text.length > maxBytes || utf8.encode(text).length > maxBytes)
+
 /** Returns the key if it is valid, or the reason why it is not. */
 export const validate = (key: unknown): Result.Result<string, InvalidKeyError> => {
   if (typeof key !== "string") return invalid(`of type ${typeof key}`, "NotAString")
   if (key.length === 0) return invalid(key, "Empty")
-  // UTF-8 needs at most 3 bytes for a UTF-16 unit, so the bytes of a short key need not be counted.
-  if (key.length * 3 > maxBytes && utf8.encode(key).length > maxBytes) return invalid(key, "TooLong")
+  if (isTooLong(key)) return invalid(key, "TooLong")
   if (!key.isWellFormed()) return invalid(key, "NotWellFormed")
   return Result.succeed(key)
 }

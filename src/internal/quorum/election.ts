@@ -29,7 +29,6 @@ import * as Limits from "../timing/limits.js"
 import type { Ballot, Vote } from "./ballot.js"
 import { remainingOf, voteOf } from "./ballot.js"
 import type { Answers, Members } from "./members.js"
-import { tooFewAnswers } from "./members.js"
 
 export type Verdict =
   | { readonly _tag: "Won"; readonly votes: ReadonlyArray<Vote>; readonly fences: ReadonlyArray<number> }
@@ -295,7 +294,7 @@ export const countVotes = (
   const fence = ballot.fences?.[ballot.claims.findIndex(({ key, kind }) => key === target.key && kind === target.kind)]
   const votes: Array<Vote> = []
   let unknown = 0
-  let error = tooFewAnswers()
+  let error = context.members.tooFewAnswers()
   for (const [member, answer] of byMember) {
     if (answer?._tag === "Held" && answer.fence === fence) {
       votes.push(voteOf(member, sentAt, { fences: [fence], remainingMillis: answer.remainingMillis }))

@@ -17,6 +17,7 @@ import type { Fork } from "../runtime/fibers.js"
 import type { Alarm } from "../timing/alarm.js"
 import { monotonic } from "../timing/clock.js"
 import * as Limits from "../timing/limits.js"
+import { paused } from "../util/evidence.js"
 import { lazy } from "../util/values.js"
 import { Refusals } from "./refusals.js"
 
@@ -70,8 +71,10 @@ const failure = (reason: BackendError["reason"], message: string): BackendError 
     cause: stacklessError(message)
   })
 
-/** The error if fewer than a majority have answered. */
-export const tooFewAnswers = lazy(() => failure("Timeout", "too few quorum servers answered"))
+const tooFew = "too few quorum servers answered"
+
+/** Each renewal asks for it before it counts its votes, so it is made once. */
+const tooFewAnswers = lazy(() => failure("Timeout", tooFew))
 
 export class Members {
   /** Any two majorities share a member. */
@@ -94,6 +97,8 @@ export class Members {
   /** The callbacks that wait for the result of `measureMajority`. */
   private readonly measuring: Array<(millis: number) => void> = []
   private isClosed = false
+  /** The last time that this process has not run for a while. */
+  private pause = { millis: 0, endedAt: -Infinity }
 
   constructor(
     readonly all: ReadonlyArray<Member>,
@@ -205,9 +210,23 @@ export class Members {
     this.refusals.warn(this.at(member).name, error)
   }
 
+  /** The error if fewer than a majority have answered. */
+  tooFewAnswers(): BackendError {
+    return this.wasPaused() ? failure("Timeout", this.withPause(tooFew)) : tooFewAnswers()
+  }
+
+  private wasPaused(): boolean {
+    return this.pause.endedAt > this.now() - this.commandTimeoutMillis
+  }
+
+  /** The members may have been ready to answer while this process was not running. */
+  private withPause(message: string): string {
+    return this.wasPaused() ? `${message}. ${paused("This process", this.pause.millis)}` : message
+  }
+
   /** Why too few members answered. An error that only the user can fix comes first. */
   noQuorumError(key: string, { failed }: Pick<Answers<unknown>, "failed">): BackendError {
-    let why = tooFewAnswers()
+    let why = this.tooFewAnswers()
     for (const [member, error] of failed) {
       if (error.reason !== "Refused") why = error
       else if (!this.refuse(member, key)) return Errors.mayHaveRun(error)
@@ -253,7 +272,7 @@ export class Members {
         if (this.waits.delete(wait)) resume(Effect.succeed({ received: new Map(received), failed: new Map(failed) }))
       }
       const shorten = (until: number): void => {
-        wait.until = Math.min(wait.until, until)
+        wait.until = Math.min(wait.until, Math.max(until, this.now()))
         this.alarm.notLaterThan(wait.until)
       }
       const onAnswer = (): void => {
@@ -312,6 +331,8 @@ export class Members {
     const now = this.now()
     let next = Infinity
     for (const wait of this.waits) {
+      const millis = now - wait.until
+      if (Limits.isNotablePause(millis, this.commandTimeoutMillis)) this.pause = { millis, endedAt: now }
       if (wait.until <= now && wait.isLate) wait.onDue()
       if (!this.waits.has(wait)) continue
       if (wait.until <= now) {
@@ -408,7 +429,7 @@ export class Members {
     const until = this.now() + this.commandTimeoutMillis
     return Effect.flatMap(
       attempt,
-      (answer) => isGone(answer) && this.now() >= until ? Effect.fail(tooFewAnswers()) : Effect.succeed(answer)
+      (answer) => isGone(answer) && this.now() >= until ? Effect.fail(this.tooFewAnswers()) : Effect.succeed(answer)
     )
   }
 
@@ -439,12 +460,8 @@ export class Members {
     return Effect.flatMap(connected, ({ received }) => {
       if (received.size >= this.majority) return refusal === undefined ? Effect.void : Effect.fail(refusal)
       const missing = this.all.filter((_, member) => !received.has(member)).map(({ name }) => name)
-      return Effect.fail(
-        failure(
-          "Unreachable",
-          `${received.size} of ${this.all.length} servers can be reached. Missing: ${missing.join(", ")}`
-        )
-      )
+      const message = `${received.size} of ${this.all.length} servers can be reached. Missing: ${missing.join(", ")}`
+      return Effect.fail(failure("Unreachable", this.withPause(message)))
     })
   }
 }

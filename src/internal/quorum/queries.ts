@@ -7,7 +7,6 @@ import type { ServerReport, Target } from "../port/store.js"
 import type { Page, Stores } from "../port/stores.js"
 import * as Limits from "../timing/limits.js"
 import type { Answers, Members } from "./members.js"
-import { tooFewAnswers } from "./members.js"
 
 /** Sends a request to all members, and fails if fewer than a majority answer. */
 const queryAll = <A>(
@@ -107,7 +106,7 @@ export const namesOf = (members: Members, from: string): Effect.Effect<Page, Bac
       if (next !== undefined) return Effect.succeed({ names, next: `${member} ${skippedBefore} ${next}` })
       const skipped = received.has(member) ? skippedBefore : skippedBefore + 1
       return members.all.length - skipped < members.majority
-        ? Effect.fail(failed.get(member) ?? tooFewAnswers())
+        ? Effect.fail(failed.get(member) ?? members.tooFewAnswers())
         : Effect.succeed({ names, next: member + 1 < members.all.length ? `${member + 1} ${skipped}` : undefined })
     })
     return Effect.andThen(members.ready(), page)

@@ -7,6 +7,7 @@ import * as Effect from "effect/Effect"
 import { AsyncResource } from "node:async_hooks"
 import { messageOf } from "../diagnostics/foreignErrors.js"
 import type { LogLimit } from "../diagnostics/logLimit.js"
+import { inQuotes } from "../util/listed.js"
 import { Work } from "./work.js"
 
 /** Only a layer with `waitUntil` has one. */
@@ -45,7 +46,7 @@ export class Leftovers extends Work {
   private warn(error: unknown): Effect.Effect<void> {
     return this.platform.logLimit.warnOnce(
       "`waitUntil` has failed, so work can freeze with this process and block its key",
-      JSON.stringify(messageOf(error))
+      inQuotes(messageOf(error))
     )
   }
 }

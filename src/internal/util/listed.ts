@@ -14,8 +14,19 @@ export const listed = <A>(
   return items.length > listedMax ? shown + more(items.length - listedMax) : shown
 }
 
+/** Characters that end a line, control a terminal, change the direction of text, or do not show. */
+export const controls = /[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu
+
 /** Keys and metadata can come from users, and messages end up in logs and terminals. */
 export const escaped = (text: string): string =>
-  text.replace(/\p{Cc}/gu, (character) => `\\u{${character.charCodeAt(0).toString(16)}}`)
+  text.replace(controls, (character) => `\\u{${character.codePointAt(0)?.toString(16)}}`)
+
+/** JSON alone escapes only the controls below U+0020. */
+export const inQuotes = (text: string): string => escaped(JSON.stringify(text))
+
+const excerptMax = 300
+
+/** The beginning of an input that a refusal repeats. */
+export const excerpt = (text: string): string => text.length <= excerptMax ? text : `${text.slice(0, excerptMax)}...`
 
 export const shorten = (key: string): string => escaped(key.length <= 64 ? key : `${key.slice(0, 61)}...`)

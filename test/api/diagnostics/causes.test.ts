@@ -235,13 +235,13 @@ test("G113: The error after `maxRun` names the process that ran the job, also to
     for (const { message } of errors) assert.match(message, /`maxRun` \(1s\), and was stopped\. It was run by "web-1"/)
   }))
 
-test("G113: Only a timeout behind a holder says how to tell a stuck holder from a long queue", (start) =>
+test("G113: Only a timeout behind a holder says how to tell a stuck holder, a long queue and a deadlock apart", (start) =>
   Effect.gen(function*() {
     const [holder, { dlock }] = [yield* TestEdition.silent(start()), yield* start()]
     const advises = (wait: number) =>
       Effect.map(
         Effect.flip(dlock.withLock(Effect.void, "k", { wait })),
-        ({ message }) => message.includes("a stuck holder stays, and a long queue moves")
+        ({ message }) => /a stuck holder stays, and a long queue moves.*suspect a deadlock/.test(message)
       )
     yield* TestEdition.silent(Effect.forkScoped(holder.dlock.withLock(Effect.never, "k", { lockDelay: "1 hour" })))
     assert.deepStrictEqual(yield* Effect.delay(Effect.all([advises(0), advises(100)]), 1), [false, true])

@@ -6,6 +6,7 @@ import { once } from "node:events"
 import * as net from "node:net"
 import type { Logged } from "../../support/faults.js"
 import { proxyTo, redis, redisWith, serve, serveCold, serveLogged, test } from "../../support/faults.js"
+import type { Proxy } from "../../support/proxy.js"
 import type { RedisServer } from "../../support/redisServer.js"
 import { freePort } from "../../support/redisServer.js"
 import { until } from "../../support/until.js"
@@ -113,6 +114,23 @@ describe("a Redis that does not answer", () => {
       }))
   }
 
+  for (const kind of ["cluster", "quorum"] as const) {
+    test(`G113: The error names a pause while the process connects to a ${kind}`, () =>
+      Effect.gen(function*() {
+        const proxies = yield* Effect.forEach([redis, redis, redis], Effect.flatMap(proxyTo))
+        for (const proxy of proxies) proxy.stall()
+        const [{ port, url }, ...others] = proxies as [Proxy, ...Array<Proxy>]
+        const where = kind === "cluster"
+          ? { cluster: { nodes: [{ host: "127.0.0.1", port }] } }
+          : { quorum: others.map(({ url }) => url) }
+        const { dlock } = yield* serveCold(url, { ...where, commandTimeout: 1_000 })
+        const call = yield* Effect.forkScoped(Effect.flip(dlock.withLock(Effect.void, "k")))
+        yield* Effect.sleep(50)
+        Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 2_000)
+        assert.match((yield* Fiber.join(call)).message, /This process was paused.* for at least \d+ ms/)
+      }))
+  }
+
   for (const [fault, isOwn] of [["stall", true], ["killAll", false]] as const) {
     test(`G113: After \`${fault}\`, the log ${isOwn ? "says" : "does not say"} that no reply was read`, () =>
       Effect.gen(function*() {
@@ -130,10 +148,11 @@ describe("a Redis that does not answer", () => {
 })
 
 describe("a wrong address", () => {
-  test("G113: A sentinel's port is named as that, and `dlock` does not blame the password", () =>
+  test("G113: A sentinel's port is named as that, also by `health`, and `dlock` does not blame the password", () =>
     Effect.gen(function*() {
       const { url } = (yield* watched({ replicas: 0, sentinels: 1 })).sentinels[0]!
-      for (const text of [(yield* failureAt(url)).message, yield* cliAt(url)]) {
+      const unhealthy = yield* Effect.flatMap(serveCold(url), ({ dlock }) => Effect.flip(dlock.health))
+      for (const text of [(yield* failureAt(url)).message, unhealthy.message, yield* cliAt(url)]) {
         assert.include(text, "The server is a sentinel. Use a url like redis+sentinel://host:port/name")
         assert.notInclude(text, "password")
       }

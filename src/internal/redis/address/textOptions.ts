@@ -1,4 +1,5 @@
 /** Options of ioredis that arrive as text, as they do from the environment. A text that works keeps its meaning. */
+import { excerpt, inQuotes } from "../../util/listed.js"
 import { fromDigits } from "../../util/text.js"
 import type { ClientOptions } from "../driver/clients.js"
 import { refuse } from "./url.js"
@@ -28,6 +29,6 @@ export const rejectFatalValues = (options: ClientOptions): void => {
 /** To ioredis, any text turns TLS on. Turning it off here could send the password in plaintext. */
 export const tlsWarningsOf = (name: string, value: unknown): ReadonlyArray<string> =>
   typeof value !== "string" || value === "" || asksForTls(`tls=${value.trim()}`) ? [] : [
-    `The option \`${name}\` is the text ${JSON.stringify(value)}, but any text turns TLS on. Pass ` +
+    `The option \`${name}\` is the text ${inQuotes(excerpt(value))}, but any text turns TLS on. Pass ` +
     "`undefined` for a server without TLS, or `{}` for one with it"
   ]

@@ -7,6 +7,7 @@ import { stepOf, textOf, tickStates } from "../../port/cronRecord.js"
 import { stacklessError } from "../../port/errors.js"
 import * as Key from "../../port/key.js"
 import type { Store } from "../../port/store.js"
+import { inQuotes } from "../../util/listed.js"
 import { lazy } from "../../util/values.js"
 import * as Lua from "../lua/generated.js"
 import type { Sender } from "../sending/sender.js"
@@ -41,7 +42,7 @@ export const makeAdvance = (sender: Pick<Sender, "send">, prefix: string): Store
       if (Result.isSuccess(record) && isDate(record.success.tick) && isDate(record.success.next)) {
         return Effect.succeed({ now, record: record.success, isOffered: text === input.offer })
       }
-      const cause = stacklessError(`the key ${JSON.stringify(name)} is not the record of a cron job. Delete it`)
+      const cause = stacklessError(`the key ${inQuotes(name)} is not the record of a cron job. Delete it`)
       return Effect.fail(new BackendError({ operation: "advance", reason: "Refused", outcome: "NotApplied", cause }))
     }
   })
