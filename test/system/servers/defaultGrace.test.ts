@@ -1,0 +1,172 @@
+/** The default grace (R42, restart grace) after failovers, and on servers where there must be none. */
+import { assert, describe } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import { slotOf } from "../../../src/internal/redis/driver/slots.js"
+import type { Command } from "../../support/commandProxy.js"
+import { commandProxy, keysOfScript } from "../../support/commandProxy.js"
+import { proxyTo, redis, serve, serveCold, test } from "../../support/faults.js"
+import type { RedisServer } from "../../support/redisServer.js"
+import { until, waitFor } from "../../support/until.js"
+import { runCli } from "../cli/support.js"
+import { assertNoGrace, assertNoSecondHolder, longGrace, options, use } from "../faults/secondHolder.js"
+import { ask, clustered, moveSlots, oneEndpoint, replicated, watched } from "./topologies.js"
+
+const addressOf = ({ port }: { readonly port: number }) => ({ host: "127.0.0.1", port })
+
+const clients = [["the library's connections", false], ["a caller's client", true]] as const
+
+/** The replica gets what was written so far, and nothing more. */
+const cutOffReplica = (primary: RedisServer) =>
+  ask(primary, async (client) => {
+    await client.set("{b}written", "")
+    await waitFor(() => client.wait(1, 1_000))
+    await client.call("ACL", "SETUSER", "default", "-psync", "-sync")
+    await client.call("CLIENT", "KILL", "TYPE", "replica")
+  })
+
+const kill = (server: RedisServer) => Effect.promise(() => server.kill())
+
+describe.concurrent("a failover that loses a grant", () => {
+  test("G117, R42: A lock gets no second holder after a failover by sentinels", () =>
+    Effect.gen(function*() {
+      const { name, primary, sentinels } = yield* watched({ sentinels: 1 })
+      const sentinel = { name, sentinels: sentinels.map(addressOf) }
+      const [a, b] = [yield* serve(primary.url, options), yield* serve("", { ...options, sentinel })]
+      yield* use(b.dlock)
+      yield* cutOffReplica(primary)
+      yield* assertNoSecondHolder(a.dlock, Effect.as(kill(primary), b.dlock))
+    }))
+
+  for (const [what, isLent] of clients) {
+    test(`G117, R42: A lock gets no second holder after a failover in a cluster, with ${what}`, () =>
+      Effect.gen(function*() {
+        const { primaries, replicas } = yield* clustered()
+        const settings = { ...options, isLent, cluster: { nodes: primaries.map(addressOf) } }
+        const [a, b] = [yield* serve("", settings), yield* serve("", settings)]
+        yield* use(b.dlock)
+        yield* cutOffReplica(primaries[0]!)
+        const takeOver = ask(replicas[0]!, (client) => client.cluster("FAILOVER", "TAKEOVER"))
+        yield* assertNoSecondHolder(a.dlock, Effect.as(Effect.andThen(kill(primaries[0]!), takeOver), b.dlock))
+      }))
+  }
+
+  test("G117, R42: A process that starts after an address has moved becomes no second holder", () =>
+    Effect.gen(function*() {
+      const { primary, replicas: [replica] } = yield* replicated()
+      const endpoint = yield* proxyTo(primary)
+      const { dlock } = yield* serve(primary.url, options)
+      yield* use(dlock)
+      yield* cutOffReplica(primary)
+      yield* assertNoSecondHolder(
+        dlock,
+        Effect.gen(function*() {
+          yield* kill(primary)
+          yield* ask(replica!, (client) => client.replicaof("NO", "ONE"))
+          endpoint.retarget(replica!.port)
+          return (yield* serveCold(endpoint.url, options)).dlock
+        })
+      )
+    }))
+})
+
+describe.concurrent("a cluster whose servers have just started", () => {
+  for (const [what, isLent] of clients) {
+    test(`G117, R42: Nobody waits when slots move, even those of the notes, with ${what}`, () =>
+      Effect.gen(function*() {
+        const { primaries } = yield* clustered()
+        const [from, to] = [primaries[0]!, primaries[1]!]
+        const settings = { ...longGrace, isLent, cluster: { nodes: primaries.map(addressOf) } }
+        const { dlock } = yield* serveCold("", settings)
+        yield* assertNoGrace(dlock, "{b}")
+        yield* moveSlots(from, to, [slotOf("b")])
+        yield* assertNoGrace(dlock, "{b}")
+        const notes = yield* ask(from, (client) => client.keys("dlock:server:*"))
+        assert.isNotEmpty(notes)
+        yield* moveSlots(from, to, [...notes.map(slotOf), slotOf("f")])
+        for (const one of [dlock, (yield* serveCold("", settings)).dlock]) {
+          for (const key of ["{f}", "{b}", "{c}", "{j}"]) yield* assertNoGrace(one, key)
+        }
+      }))
+  }
+})
+
+describe.concurrent("a server that cannot be watched", () => {
+  const limited = (...rules: ReadonlyArray<string>) =>
+    Effect.tap(redis, (server) => ask(server, (client) => client.call("ACL", "SETUSER", "default", ...rules)))
+  const rewritten = (rewrite: (command: Command) => Command) =>
+    Effect.flatMap(redis, (server) => commandProxy(server, rewrite))
+
+  const servers = {
+    "without `INFO`": limited("-info"),
+    "without `INFO` in scripts": rewritten((command) => command.map((arg) => arg.replaceAll(`"INFO"`, `"SAVE"`))),
+    "without a `run_id`": rewritten((command) => /^info$/i.test(command[0]!) ? ["ECHO", "proxy:1"] : command),
+    "without a `run_id` in scripts": rewritten((command) => command.map((arg) => arg.replaceAll("run_id:", "no_id:"))),
+    "if the key of the note is forbidden": limited("resetkeys", "~dlock:lock:*"),
+    "if the key of the note has foreign data": Effect.tap(
+      redis,
+      (server) => ask(server, (client) => client.set("dlock:server", "web-1"))
+    )
+  }
+
+  for (const [what, server] of Object.entries(servers)) {
+    test(`G117, R42: No call fails or waits ${what}`, () =>
+      Effect.gen(function*() {
+        const { url }: { readonly url: string } = yield* server
+        const { dlock } = yield* serveCold(url, longGrace)
+        for (const key of ["first", "next"]) yield* assertNoGrace(dlock, key)
+      }))
+  }
+
+  /** To a script about a key with `far` in it, the watched server is another one than its own. */
+  const shardsBehind = (server: RedisServer) =>
+    Effect.gen(function*() {
+      const met = { otherShard: false }
+      const proxy = yield* commandProxy(server, (command) => {
+        if (keysOfScript(command)?.some((key) => key.includes("far")) !== true) return command
+        return command.map((arg) =>
+          arg.replace(/^(grace \d+ \d+) \w+ (\w+) \w+ /, (_, times: string, former: string) => {
+            met.otherShard = true
+            return `${times} other ${former} other `
+          })
+        )
+      })
+      return { ...proxy, met }
+    })
+
+  test("G117, R42: No call fails or waits behind a proxy with several shards", () =>
+    Effect.gen(function*() {
+      const { met, url } = yield* shardsBehind(yield* redis)
+      const { dlock } = yield* serveCold(url, longGrace)
+      for (const key of ["near", "far", "farther"]) yield* assertNoGrace(dlock, key)
+      assert.isTrue(met.otherShard)
+    }))
+
+  for (const [what, isLent] of clients) {
+    test(`G117, R42: No call fails or waits behind shards that pose as one node of a cluster, with ${what}`, () =>
+      Effect.gen(function*() {
+        const server = yield* oneEndpoint
+        const proxy = yield* shardsBehind(server)
+        yield* ask(server, (client) => client.config("SET", "cluster-announce-port", proxy.port))
+        yield* until(
+          () => Effect.runPromise(ask(server, (client) => client.cluster("SLOTS"))),
+          (slots) => slots.flat(2).includes(proxy.port)
+        )
+        const { dlock } = yield* serveCold("", { ...longGrace, isLent, cluster: { nodes: [addressOf(proxy)] } })
+        for (const key of ["near", "far", "farther"]) yield* assertNoGrace(dlock, key)
+        assert.isTrue(proxy.met.otherShard)
+      }))
+  }
+})
+
+test("G117, R42: `dlock inspect` shows a grace, and does not call the lock free", () =>
+  Effect.gen(function*() {
+    const server = yield* redis
+    const inspect = Effect.promise(() => runCli(server.url, ["inspect", "k"]))
+    yield* Effect.scoped(Effect.flatMap(serve(server.url), ({ dlock }) => use(dlock)))
+    assert.strictEqual((yield* inspect).stdout, `lock "k": free, 0 waiting\n`)
+    yield* Effect.promise(() => server.restart({ keepData: true }))
+    assert.match(
+      (yield* inspect).stdout,
+      /^lock "k": no holder, 0 waiting\n {2}Redis grants no new locks for another .+ \(grace period\)\n$/
+    )
+  }))
