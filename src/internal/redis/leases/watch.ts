@@ -53,6 +53,8 @@ export class Watch {
   #replacedAt = -Infinity
   /** When a lock last made it poll. A process that takes none leaves no note. */
   #usedAt = -Infinity
+  /** Counted, because under a test's clock two answers have the same time. */
+  #answers = 0
   /** Opens when the poll that is under way has ended. */
   #polling: Latch.Latch | undefined
   /** Whether scripts meet other servers at this address than the polls, so that a grace would never end. */
@@ -132,9 +134,9 @@ export class Watch {
     const { hasSlotOf } = this.options
     return Effect.flatMap(this.#polling?.await ?? Effect.void, () => {
       if (this.server !== expected) return Effect.void
-      const before = this.#polledAt
+      const before = this.#answers
       return Effect.map(this.#pollAgain, () => {
-        const isConfirmed = this.isKnown && this.server === expected && this.#polledAt !== before
+        const isConfirmed = this.server === expected && this.#answers > before
         this.#hasShards ||= isConfirmed && hasSlotOf?.(target) !== false
       })
     })
@@ -209,6 +211,7 @@ export class Watch {
     const isSame = run === server.run && former === server.former &&
       (createdAt === server.createdAt || grace.appliesTo !== "Emptied")
     this.refusal = undefined
+    this.#answers++
     // The reply dates from when the poll was sent, and this process has continued to watch the server since.
     this.#watchedSince = Math.min(now - watchedMillis, isSame ? this.#watchedSince : Infinity)
     if (!isSame || server.replacedAt === 0) this.#replacedAt = replacedAt === 0 ? -Infinity : now - replacedMillis
