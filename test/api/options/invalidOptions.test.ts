@@ -42,7 +42,7 @@ const ofLayer = {
   ...ofLease,
   prefix: ["\ud800", "a\udfff", 1],
   commandTimeout: positiveDurations,
-  graceAfterRestart: positiveDurations,
+  graceAfterRestart: [...durations, -1],
   "fanout.retention": positiveDurations,
   "fanout.maxPayloadBytes": sizes
 }
