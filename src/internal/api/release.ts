@@ -13,6 +13,7 @@ import type { BoundLease, Hold } from "./holds/holds.js"
 import * as Holds from "./holds/holds.js"
 import * as LostHolds from "./holds/lostHolds.js"
 import { wasLeftToExpire } from "./overrun.js"
+import { EndsByRelease } from "./spans.js"
 
 type ReleaseError = LockLostError | BackendError
 
@@ -97,10 +98,11 @@ export const releaseAtClose = (hold: Hold, isReported: boolean): Effect.Effect<v
     if (isReported || (bound.isLossKnown && !wasHeld)) return Effect.void
     // A layer often closes just before the scope around it, after all work.
     const isClosed = lease.state._tag === "Ended" && lease.state.isClosed
-    // It is logged in any case, because a stream of Effect 3 can drop the failure of a finalizer.
-    return Effect.andThen(
-      logFailure(bound, error),
-      isClosed || wasLeftToExpire(lease) ? Effect.void : Effect.fail(error)
+    if (isClosed || wasLeftToExpire(lease)) return logFailure(bound, error)
+    // A stream of Effect 3 can drop the failure of a finalizer, so it is logged too. A promise handle always rejects.
+    return Effect.flatMap(
+      EndsByRelease,
+      (isHandle) => Effect.andThen(isHandle ? Effect.void : logFailure(bound, error), Effect.fail(error))
     )
   }, hold)
 }
