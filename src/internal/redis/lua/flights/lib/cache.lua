@@ -2,8 +2,8 @@
 --- ended, and the payload is among the outcomes.
 ---
 --- - #keep: how long it is fresh. This is 0 for a failure.
---- - #cache: `run keepMillis staleMillis readableUntil neededUntil`. An outcome that 4.1 or earlier has cached lacks it,
----   so it counts only for its run. The last two say how long the payload and the entry would last without the cache.
+--- - #cache: `run keepMillis staleMillis readableUntil neededUntil`. An outcome that 4.1 or earlier has cached lacks
+---   it, so it counts only for its run. The last two say how long the payload and entry would last without the cache.
 --- - #retry: no revalidation of a stale outcome begins before this time (R56, stale outcomes).
 
 --- A cached outcome that is fresh.
