@@ -4,8 +4,7 @@ import * as Effect from "effect/Effect"
 import { randomUUID } from "node:crypto"
 import { slotOf, tagOf } from "../../src/internal/redis/driver/slots.js"
 import type { Identity } from "../../src/internal/redis/leases/watch.js"
-import { age } from "../../src/internal/redis/lua/generated.js"
-import { Redis } from "../support/lua/redis.js"
+import { makeAgingServer } from "../support/agingServer.js"
 import { redisUrl } from "../support/needs.js"
 import { connectRedis, openClient } from "./backends.js"
 import { almost, Client, granted, held, long, refused, target, waiting } from "./clients.js"
@@ -24,6 +23,8 @@ const setup = Effect.gen(function*() {
       (one) => new Client(one, "k")
     )
   const young = yield* connect(long)
+  // Its first use makes it read the note, so that must come before the note changes.
+  yield* Effect.andThen(young.refresh("none"), young.inspect())
   const noted = Effect.promise(() => redis.hget(`${prefix}:server`, "age"))
   const [run, former, createdAt] = ((yield* Effect.repeat(noted, { until: (text) => text !== null })) ?? "").split(" ")
   yield* Effect.promise(() => redis.hset(`${prefix}:server`, "age", `${run} ${former} ${createdAt} ${2 * long}`))
@@ -78,6 +79,26 @@ describe("a server that may have started anew", () => {
       granted(yield* adopt(old))
     }))
 
+  it.live("R42, R50: A ticket that is refused during a grace outlasts it by a `ttl`", () =>
+    Effect.gen(function*() {
+      const { old, plain, young } = yield* setup
+      const terms = { limit: 2 }
+      // The record keeps its first holder apart from the others.
+      for (const token of ["A", "B"]) {
+        granted(yield* plain.once(token, terms))
+        yield* plain.store.leave([{ target: target("k"), token, reserveMillis: long / 2 }])
+      }
+      const adopt = (by: Client, adopts: string) =>
+        Effect.map(by.store.acquire({ ...by.request(`${adopts}2`, false, terms), adopts }), ({ answer }) => answer)
+      for (const token of ["A", "B"]) {
+        assert.deepInclude(refused(yield* adopt(young, token))[0].holder, { shutBy: "graceAfterRestart" })
+      }
+      const { holders } = yield* plain.inspect()
+      assert.lengthOf(holders, 2)
+      for (const { remainingMillis } of holders) almost(remainingMillis, 2.01 * long)
+      for (const token of ["A", "B"]) granted(yield* adopt(old, token))
+    }))
+
   it.live("R42: A server of a quorum that has lost its data grants nothing, before any process has noticed", () =>
     Effect.gen(function*() {
       const { connect, loseNote, old } = yield* setup
@@ -102,30 +123,33 @@ describe("a server that may have started anew", () => {
 
 const unknown = { run: "", former: "", history: "", node: "", createdAt: "", replacedAt: 0 }
 
-describe("the note about how long a server was watched", () => {
-  const make = () => {
-    const about = { run: "a", former: "00", history: "1" }
-    const info = () =>
-      `run_id:${about.run}\r\nuptime_in_seconds:-5\r\nmaster_replid:${about.history}\r\nmaster_replid2:${about.former}\r\n`
-    const redis = new Redis({ micros: () => 1e15 + ++micros, info, receivers: () => 0, publish: () => 0 })
-    let micros = 0
-    /** A process reports how long it has watched the server that an earlier answer named. */
-    const ask = (
-      watchedMillis: number,
-      seen: Identity = unknown,
-      losesWithData = false
-    ) => {
-      const known = { ...seen, watchedMillis, unseenMillis: 0, mayMove: false }
-      const input = { keys: ["server"] as const, known, losesWithData, expires: false, isReadOnly: false }
-      const reply = redis.call("EVAL", age.lua, "1", ...age.keys(input), ...age.args(input).map(String))
-      const decoded = age.decode(reply)
-      if (decoded._tag === "Failure") return assert.fail(`unreadable: ${String(reply)}`)
-      const [, answer] = decoded.success
-      return answer._tag === "Age" ? answer : assert.fail("the note counts as foreign")
-    }
-    return { about, redis, ask }
-  }
+interface Asking {
+  readonly expires?: boolean
+  readonly isReadOnly?: boolean
+  readonly losesWithData?: boolean
+  readonly mayMove?: boolean
+  readonly unseenMillis?: number
+}
 
+const make = () => {
+  const clock = { millis: 1e12 }
+  const server = makeAgingServer(() => clock.millis)
+  /** A process reports how long it has watched the server that an earlier answer named. */
+  const ask = (watchedMillis: number, seen: Identity = unknown, options: Asking = {}) => {
+    const { expires = false, isReadOnly = false, losesWithData = false, mayMove = false, unseenMillis = 0 } = options
+    const known = { ...seen, watchedMillis, unseenMillis, mayMove }
+    const answer = server.age({ keys: ["server"], known, losesWithData, expires, isReadOnly })
+    return answer._tag === "Age" ? answer : assert.fail(answer._tag)
+  }
+  /** How long ago the server has replaced another, or `undefined` without evidence of that. */
+  const replaced = (seen?: Identity, options?: Asking) => {
+    const { replacedAt, replacedMillis } = ask(0, seen, options)
+    return replacedAt === 0 ? undefined : replacedMillis
+  }
+  return { ...server, ask, clock, replaced }
+}
+
+describe("the note about how long a server was watched", () => {
   it("The note keeps the longest time that any process has watched the server", () => {
     const { ask } = make()
     const seen = ask(0)
@@ -158,9 +182,85 @@ describe("the note about how long a server was watched", () => {
     redis.database.clear()
     assert.strictEqual(ask(500, seen).watchedMillis, 500)
     redis.database.clear()
-    const emptied = ask(900, seen, true)
+    const emptied = ask(900, seen, { losesWithData: true })
     assert.strictEqual(emptied.watchedMillis, 0)
-    assert.strictEqual(ask(900, seen, true).watchedMillis, 0)
-    assert.strictEqual(ask(100, emptied, true).watchedMillis, 100)
+    assert.strictEqual(ask(900, seen, { losesWithData: true }).watchedMillis, 0)
+    assert.strictEqual(ask(100, emptied, { losesWithData: true }).watchedMillis, 100)
+  })
+})
+
+describe("the evidence that a server has replaced another", () => {
+  const restarted = { run: "b", history: "2", uptimeSeconds: 4 }
+
+  it("G117, R42: There is none at a first start, with a new prefix, after a flush, or when a replica connects", () => {
+    const { about, ask, redis, replaced } = make()
+    // A new prefix may begin on a server that was promoted once.
+    about.former = "ab"
+    const seen = ask(0)
+    assert.strictEqual(seen.replacedAt, 0)
+    assert.isUndefined(replaced())
+    about.history = "2"
+    assert.isUndefined(replaced())
+    redis.database.clear()
+    assert.isUndefined(replaced(seen))
+  })
+
+  it("G117, R42: A process that has watched another server is evidence, and even an idle one notes that for others", () => {
+    const { about, ask, clock, redis, replaced } = make()
+    const seen = ask(0, unknown, { isReadOnly: true })
+    assert.strictEqual(redis.call("EXISTS", "server"), 0)
+    Object.assign(about, restarted)
+    assert.isUndefined(replaced())
+    // The uptime may be a second too long.
+    const second = ask(0, seen, { isReadOnly: true, unseenMillis: 5_000 })
+    assert.strictEqual(second.replacedMillis, 3_000)
+    clock.millis += 500
+    assert.strictEqual(replaced(), 3_500)
+    redis.database.clear()
+    assert.strictEqual(replaced(second), 3_500)
+  })
+
+  it("G117, R42: A server that was running while the process saw another one has replaced it only now", () => {
+    const { about, ask, replaced } = make()
+    const seen = ask(0)
+    Object.assign(about, restarted)
+    assert.strictEqual(replaced(seen, { unseenMillis: 2_000 }), 0)
+  })
+
+  it("G117, R42: A note that names another server is evidence, from the restart on, or from now after a promotion", () => {
+    const { about, ask, replaced } = make()
+    ask(0)
+    Object.assign(about, restarted)
+    assert.strictEqual(replaced(), 3_000)
+    Object.assign(about, { former: "2", history: "3" })
+    assert.strictEqual(replaced(), 0)
+  })
+
+  for (
+    const [what, next, expected] of [
+      ["a restart of the node", { node: "n1" }, 3_000],
+      ["the promotion of its replica", { node: "n2", former: "1" }, 0],
+      ["no move of the slot", { node: "n2" }, undefined]
+    ] as const
+  ) {
+    for (const witness of ["note", "caller's client"]) {
+      it(`G117, R42: In a cluster, the ${witness} takes ${what} for a replacement`, () => {
+        const { about, ask, redis, replaced } = make()
+        about.node = "n1"
+        const seen = ask(0)
+        Object.assign(about, restarted, next)
+        if (witness !== "note") redis.database.clear()
+        const known = witness === "note" ? unknown : seen
+        assert.strictEqual(replaced(known, { mayMove: true, unseenMillis: 5_000 }), expected)
+      })
+    }
+  }
+
+  it("R21, R42: The note of the default grace expires a day after its last use", () => {
+    const { ask, clock, redis } = make()
+    const seen = ask(0, unknown, { expires: true })
+    clock.millis += 1_000
+    ask(0, seen, { expires: true })
+    assert.strictEqual(redis.call("PTTL", "server"), 86_400_000)
   })
 })
