@@ -6,6 +6,7 @@ import { randomUUID } from "node:crypto"
 import { Dlock, PubSubLayer, RedisLayer } from "../../src/index.js"
 import * as Assembly from "../../src/internal/service.js"
 
+/** Unlike a real layer it has no grace by default, so that a test need not wait after each restart of its server. */
 export const makeStores = (options: Dlock.Options) =>
   Effect.gen(function*() {
     return yield* Assembly.makeStores({
