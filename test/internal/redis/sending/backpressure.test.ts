@@ -3,6 +3,7 @@ import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
+import * as Latch from "effect/Latch"
 import * as Scope from "effect/Scope"
 import { Dlock } from "../../../../src/index.js"
 import { Progress } from "../../../../src/internal/port/progress.js"
@@ -63,11 +64,14 @@ describe("a server that manages 20 calls a second", () => {
   const peak = (server: SlowServer, seconds: number, call = lock) =>
     Effect.gen(function*() {
       server.costMillis = 25
-      const held = yield* Dlock.once("held")
+      const isOver = yield* Latch.make()
+      // In a fiber of its own, because a loss stops the holder.
+      const holding = Effect.flatMap(Dlock.once("held"), (held) => isOver.whenOpen(held.extend("10 seconds")))
+      const holder = yield* start(resultOf(Effect.scoped(holding)))
       const during = yield* offer(60, seconds, call)
       yield* offer(10, 10, call)
       const after = yield* offer(10, 5, call)
-      return { during, after, held: yield* resultOf(held.extend("10 seconds")) }
+      return { during, after, held: yield* Effect.andThen(isOver.open, Fiber.join(holder)) }
     })
 
   for (const [name, call] of Object.entries({ locks: lock, "shared jobs": fanout })) {
