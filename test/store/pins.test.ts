@@ -155,6 +155,8 @@ describe("the warning about eviction", () => {
       yield* Effect.promise(() => admin.call("ACL", ...`SETUSER app on >pass ~* &* +@all ${rules}`.split(" ")))
       const options = { prefix: "test", ttl: long, commandTimeout: long / 10 }
       const { dlock, lines } = yield* serveLogged(`redis://app:pass@127.0.0.1:${port}`, options)
+      // The first script can pin before the process knows of a refusal, if PERSIST itself is allowed.
+      if (rules === "-pttl") yield* dlock.lock("first")
       yield* dlock.lock("k")
       const { servers } = yield* dlock.health
       return {

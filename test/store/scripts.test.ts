@@ -260,7 +260,7 @@ describe("the keys of a script", () => {
       }
     }))
 
-  it("Lua builds no key names, except for locks of an earlier version", () => {
+  it("Lua builds no key names, except for pins and for locks of an earlier version", () => {
     const scripts = [
       Lua.run,
       Lua.acquire,
@@ -284,8 +284,13 @@ describe("the keys of a script", () => {
         .replaceAll(/--.*/g, "")
       assert.notMatch(lua, /(\.(record|order)|KEYS\[[^\]]*\])\s*\.\.|\.\.\s*(\S+\.(record|order)|KEYS)\b/, file)
       assert.notMatch(lua, /\bcall\([^)]*highWaterKey/, `${file}: a refusal of the mark must not stop the script`)
+      // R86 (pins): only these functions use keys that the script has not declared, and others reach them by pcall.
+      const isPins = file === "pins.lua"
+      const unprotected = isPins ? lua.slice(lua.indexOf("function withPins")) : lua
+      assert.notMatch(unprotected, /\b(pin|reviewPin|requireBesidePins)\(|\bcall\([^)]*pinsKey/, file)
       for (const [, command = "", key = ""] of lua.matchAll(/(?:call|try)\("([A-Z]+)"(?:, ([^,)]+))?/g)) {
         if (["TIME", "INFO", "PUBSUB", "PUBLISH"].includes(command)) continue
+        if (isPins && ["pinsKey", "key"].includes(key)) continue
         assert.match(
           key,
           /^((lock|keys)\.(record|order)|KEYS\[[^\]]+\]|record|order|note|highWaterKey|version1Key\(keys)$/,

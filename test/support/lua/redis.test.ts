@@ -26,6 +26,7 @@ describe("the Redis in memory", () => {
     ["EXISTS", anyKey, anyKey],
     ["TYPE", anyKey],
     ["PEXPIRE", anyKey, future],
+    ["PERSIST", anyKey],
     ["PEXPIREAT", anyKey, FastCheck.constantFrom("1", "4102444800000", "x")],
     ["HGET", anyKey, word],
     ["HMGET", anyKey, word, word],
@@ -67,7 +68,7 @@ describe("the Redis in memory", () => {
 
   it("is tested with every command that it knows", () => {
     const tried = new Set(shapes.map(([name]) => name))
-    const others = ["TIME", "PTTL", "HGETALL", "HSCAN", "INFO"]
+    const others = ["TIME", "PTTL", "HGETALL", "HSCAN", "INFO", "CLUSTER"]
     assert.sameMembers([...tried, ...others], Object.keys(commands))
   })
 

@@ -25,7 +25,7 @@
 --- Each step changes a record by one HSET or one HDEL, so the record is consistent wherever a script stops (R44,
 --- expiries first).
 
---- The two keys of a lock, in one slot. Lua builds only the names of version 1.
+--- The two keys of a lock, in one slot. Lua builds only the names of version 1, and those in pins.lua.
 ---@class LockKeys
 ---@field record key hash, described above. In version 1 this name was that of a string, the last fence
 ---@field order key sorted set: waiters by place; other holders, tombstones and skipped waiters by their end
