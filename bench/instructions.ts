@@ -3,6 +3,7 @@
  * on the load of the machine, so it shows small changes to the Lua scripts. It leaves out the work of the kernel.
  *
  *   npm run bench:instructions
+ *   npm run bench:instructions -- "a lock on"    only the calls whose title contains this
  */
 import { Redis } from "ioredis"
 import { execFileSync, spawn } from "node:child_process"
@@ -57,6 +58,14 @@ const admin = new Redis(url, { maxRetriesPerRequest: null }).on("error", () => {
 const [, name, version] = /.*^(redis|valkey)_version:(\S+)/ms.exec(await admin.info("server")) ?? []
 
 const locks = DlockPromise.make({ url, commandTimeout: "30 seconds" })
+// A process reads the policy when it connects, so this one is made after the change.
+let pinning: Promise<typeof locks> | undefined
+const underVolatileLru = async () => {
+  await admin.config("SET", "maxmemory", "1gb")
+  await admin.config("SET", "maxmemory-policy", "volatile-lru")
+  return DlockPromise.make({ url, commandTimeout: "30 seconds" })
+}
+const pinnedLock = async (key: string) => (await (pinning ??= underVolatileLru())).withLock(key, nothing)
 const peer = await redisSemaphore.open(url)
 const nothing = async () => []
 const kilobyte = async () => "x".repeat(1_000)
@@ -67,11 +76,14 @@ const calls: Record<string, () => PromiseLike<unknown>> = {
   "a lock on a new key": () => locks.withLock(orderKey(orders++), nothing),
   "a lock on the same key": () => locks.withLock("order", nothing),
   "a cache hit of 1 KB": () => locks.fanout(`product:${orders++ % 20}`, kilobyte, { keep: "1 hour" }),
-  "a fanout of 1 KB on a new id": () => locks.fanout(orderKey(orders++), kilobyte)
+  "a fanout of 1 KB on a new id": () => locks.fanout(orderKey(orders++), kilobyte),
+  "a lock on a new key, under volatile-lru": () => pinnedLock(orderKey(orders++)),
+  "a lock on the same key, under volatile-lru": () => pinnedLock("order")
 }
 
 console.log(`| ${name} ${version} | thousands of instructions |\n| --- | --- |`)
 for (const [title, call] of Object.entries(calls)) {
+  if (!title.includes(process.argv[2] ?? "")) continue
   console.log(`| ${title} | ${Math.round(await instructionsOf(call) / 1000)} |`)
 }
 // The client of the peer cannot be closed.
