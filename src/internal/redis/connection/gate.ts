@@ -57,7 +57,7 @@ export interface Options extends Pick<Subject, "database" | "prefix"> {
   /** The connection cannot be used. Each waiting call either continues to wait or fails. */
   readonly onDown: (failure: Failure) => void
   /**
-   * A check that began at `sentAt` has failed: either `SELECT`, or the test that replies match their commands. Commands
+   * A check that began at `sentAt` has failed: `INFO`, `SELECT`, or the test that replies match their commands. Commands
    * that the driver has resent by itself may have run in another database.
    */
   readonly onCheckFailed: (failure: Failure, sentAt: number) => void

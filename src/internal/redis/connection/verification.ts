@@ -42,7 +42,7 @@ export type Verdict =
   | { readonly _tag: "OtherData"; readonly failure: Failure }
   /** Other code that shares the client has switched its database, and may switch it back. */
   | { readonly _tag: "Switched"; readonly failure: Failure }
-  /** `SELECT` was refused, or the replies are still out of step. This is final for calls that began by `sentAt`. */
+  /** A check was refused, or the replies are still out of step. This is final for calls that began by `sentAt`. */
   | { readonly _tag: "Failed"; readonly failure: Failure; readonly sentAt: number }
 
 /** Calls `done` once, without a verdict if the socket has passed. */
@@ -81,18 +81,23 @@ const checkMember: Check = ({ whyStranger }, done) => {
   whyStranger().then((why) => done(why && { _tag: "Stranger", why }))
 }
 
-/** R41 (server changes): asks the server who it is. One that does not say is used anyway. */
+/**
+ * R41 (server changes): asks the server who it is. One that does not say is used anyway, but without a grace or pins. So
+ * one that is only busy is asked again.
+ */
 const identify: Check = ({ client, hasEnded, needsPrimary, now, onServer, prefix }, done) => {
   if (onServer === undefined) return done()
   const sentAt = now()
+  let refusal: unknown
   const onReply = (server: Server | undefined, failure?: Failure): void => {
     if (failure !== undefined) return done({ _tag: "OtherData", failure })
+    if (Failures.isOccupied(refusal)) return done({ _tag: "Failed", failure: Failures.classify(refusal), sentAt })
     if (server?.isSentinel) return done({ _tag: "Failed", failure: Failures.atSentinel, sentAt })
     if (needsPrimary && server?.isReplica) return done({ _tag: "Replica", server })
     if (!hasEnded()) onServer(server, sentAt)
     done()
   }
-  const identity = client.info().then(Servers.read, () => undefined)
+  const identity = client.info().then(Servers.read, (error: unknown) => void (refusal = error))
   if (client.policy === undefined || prefix === undefined) identity.then(onReply)
   else Promise.all([identity, client.policy.check(prefix, identity)]).then((found) => onReply(...found))
 }

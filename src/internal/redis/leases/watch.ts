@@ -59,6 +59,8 @@ export class Watch {
   #polling: Latch.Latch | undefined
   /** Whether scripts meet other servers at this address than the polls, so that a grace would never end. */
   #hasShards = false
+  /** Whether `refusal` concerns only the polls. A server that refuses all scripts for a while must keep its grace. */
+  #refusesOnlyPolls = false
   #logged = unknown
 
   constructor(readonly grace: Grace, private readonly options: Options) {
@@ -79,7 +81,7 @@ export class Watch {
   get #isExempt(): boolean {
     const { appliesTo, isSkipped } = this.grace
     return appliesTo === "Replacing" &&
-      (isSkipped || this.#hasShards || this.refusal !== undefined || !this.options.isIdentified())
+      (isSkipped || this.#hasShards || this.#refusesOnlyPolls || !this.options.isIdentified())
   }
 
   /** Negative once the grace is over. An unknown server may have all of it left. */
@@ -134,9 +136,10 @@ export class Watch {
     const { hasSlotOf } = this.options
     return Effect.flatMap(this.#polling?.await ?? Effect.void, () => {
       if (this.server !== expected) return Effect.void
-      const before = this.#answers
+      const [before, refusal] = [this.#answers, this.refusal]
       return Effect.map(this.#pollAgain, () => {
         const isConfirmed = this.server === expected && this.#answers > before
+        this.#refusesOnlyPolls ||= this.refusal !== undefined && this.refusal !== refusal
         this.#hasShards ||= isConfirmed && hasSlotOf?.(target) !== false
       })
     })
@@ -170,6 +173,7 @@ export class Watch {
       read: (answer: Lua.Age | Lua.Foreign | Lua.Unidentified) => {
         if (answer._tag === "Age") this.#learn(answer)
         else this.refusal = answer._tag === "Foreign" ? unusableNote(noteKey, foreign) : refused(unidentified)
+        this.#refusesOnlyPolls = answer._tag !== "Age"
         return this.log
       }
     })

@@ -3,6 +3,7 @@ import * as TestEdition from "#test-edition"
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as TestClock from "effect/testing/TestClock"
+import { BackendError } from "../../../../src/DlockError.js"
 import { defined } from "../../../../src/internal/diagnostics/assert.js"
 import * as Grace from "../../../../src/internal/redis/leases/grace.js"
 import type { Options } from "../../../../src/internal/redis/leases/watch.js"
@@ -16,9 +17,16 @@ import { runForkedFibers } from "../../../support/until.js"
 const whole = 10_100
 const target = { kind: "lock", key: "k" } as const
 
+const forbidden = new BackendError({
+  operation: "acquire",
+  reason: "Refused",
+  outcome: "NotApplied",
+  cause: new Error("NOPERM")
+})
+
 const setup = (options: Partial<Options> = {}, graceFor: Grace.Options["graceFor"] = "Replacing") =>
   Effect.gen(function*() {
-    const [state, lines] = [{ polls: 0, skewMillis: 1e12 }, [] as Array<string>]
+    const [state, lines] = [{ polls: 0, skewMillis: 1e12, isRefusing: false }, [] as Array<string>]
     const made = Grace.make({ graceMillis: 10_000, graceFor })
     const logged = yield* made.pipe(TestEdition.loggedTo(({ message }) => void lines.push(String(message))))
     const grace = defined(logged, "it has a time")
@@ -26,6 +34,7 @@ const setup = (options: Partial<Options> = {}, graceFor: Grace.Options["graceFor
     const send: Options["sender"]["send"] = (request) =>
       Effect.suspend(() => {
         state.polls++
+        if (state.isRefusing) return Effect.fail(forbidden)
         // SAFETY: a watch sends no other script.
         return request.read(age(request.input(0) as Lua.AgeInput) as never, 0)
       })
@@ -112,6 +121,23 @@ describe("the watch of a server", () => {
           assert.strictEqual(argument() === undefined, graceFor === "Replacing")
         }
       }
+    }))
+
+  it.effect("G117, R42: A refused poll ends no grace, unless a script has just run and not recognized its server", () =>
+    Effect.gen(function*() {
+      const { argument, restart, state, use, watch } = yield* setup()
+      yield* use
+      yield* restart
+      state.isRefusing = true
+      yield* watch.poll
+      assert.strictEqual(watch.graceLeft(), whole)
+      yield* TestClock.adjust(whole)
+      assert.isDefined(argument())
+      yield* watch.investigate(watch.server, target)
+      assert.isUndefined(argument())
+      state.isRefusing = false
+      yield* watch.poll
+      assert.isDefined(argument())
     }))
 
   it.effect("G117, R42: If scripts meet another server than the polls, there is no grace until the connection changes", () =>
