@@ -6,7 +6,6 @@ import { randomUUID } from "node:crypto"
 import { Dlock, PubSubLayer, RedisLayer } from "../../src/index.js"
 import * as Assembly from "../../src/internal/service.js"
 
-/** Unlike a real layer it has no grace by default, so that a test need not wait after each restart of its server. */
 export const makeStores = (options: Dlock.Options) =>
   Effect.gen(function*() {
     return yield* Assembly.makeStores({
@@ -14,7 +13,7 @@ export const makeStores = (options: Dlock.Options) =>
       pubSub: yield* PubSubLayer.PubSub,
       prefix: options.prefix ?? "dlock",
       commandTimeout: Duration.fromInputUnsafe(options.commandTimeout ?? "5 seconds"),
-      graceMillis: options.graceAfterRestart === undefined ? undefined : Duration.toMillis(options.graceAfterRestart),
+      ...Assembly.graceOf(options),
       replicas: Assembly.replicasOf(options),
       inboxId: randomUUID()
     })

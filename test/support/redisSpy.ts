@@ -132,7 +132,7 @@ const isInUse = (record: Record<string, string>, now: number): boolean =>
     field !== "#" && Number(value.split(" ")[field === "#1" ? 0 : 1]) > now
   )
 
-/** All keys except the `fence` and `order` keys of free locks, and the high-water marks. */
+/** All keys except the `fence` and `order` keys of free locks, the high-water marks, and the notes of the grace. */
 export const keysInUse = async (url: string): Promise<ReadonlyArray<string>> => {
   const keys = await allKeys(url)
   return withClient(url, async (client) => {
@@ -143,6 +143,6 @@ export const keysInUse = async (url: string): Promise<ReadonlyArray<string>> => 
       if (isInUse(await client.hgetall(key), now)) continue
       free.add(key).add(key.replace(/fence$/, "order"))
     }
-    return keys.filter((key) => !free.has(key) && !key.includes(":highwater"))
+    return keys.filter((key) => !free.has(key) && !/:highwater|:server(:\{.*\})?$/.test(key))
   })
 }

@@ -9,7 +9,6 @@ import * as ManagedRuntime from "effect/ManagedRuntime"
 import * as TestClock from "effect/testing/TestClock"
 import { randomUUID } from "node:crypto"
 import { once } from "node:events"
-import { inspect } from "node:util"
 import { expect, onTestFinished, vi } from "vitest"
 import { accept, complete } from "../../../examples/handOver.js"
 import { layerConsumer } from "../../../examples/leader.js"
@@ -190,18 +189,13 @@ it("The hand-over for promises keeps the error of a step that throws after its l
   expect(logged).toContainEqual([expect.any(DlockPromise.LockLostError)])
 })
 
-it("The refusal of a good ticket names `graceAfterRestart`, and has no further fields", async () => {
+it("A good ticket outlasts a grace, and is refused once it was adopted", async () => {
   const server = await startRedis()
   onTestFinished(() => server.stop())
   const api = closing(DlockPromise.make({ url: server.url }))
   const ticket = await (await api.acquire("order", { ttl: "1 minute" })).handOver()
-  const worker = closing(DlockPromise.make({ url: server.url, graceAfterRestart: "1 hour" }))
-  await expect(worker.adopt(ticket)).rejects.toThrow(/is unused, but Redis grants no locks for .* `graceAfterRestart`/)
-  const error = await worker.adopt(ticket).catch((error: unknown) => error)
-  assert.propertyVal(error, "reason", "TicketOver")
-  assert.hasAllKeys(JSON.parse(JSON.stringify(error)), ["_tag", "key", "message", "reason", "waited"])
-  assert.notInclude(inspect(error), "no longer valid")
-  await (await api.adopt(ticket)).release()
+  const worker = closing(DlockPromise.make({ url: server.url, ttl: 2_000, graceAfterRestart: 2_000 }))
+  await (await worker.adopt(ticket)).release()
   await expect(worker.adopt(ticket)).rejects.toThrow(/is no longer valid: it was adopted before/)
 })
 

@@ -97,7 +97,7 @@ describe.concurrent("a server that has restarted with its data", () => {
   test("G117, R42: Calls that run out of time in a grace fail as in an outage, and the process logs one line", () =>
     Effect.gen(function*() {
       const { dlock, lines } = yield* restarted(longGrace)
-      for (const wait of [0, 100, 300]) {
+      for (const wait of [1, 100, 300]) {
         const error = yield* Effect.flip(dlock.withLock(Effect.void, key, { wait }))
         assert.deepInclude({ ...error }, { _tag: "BackendError", reason: "RefusedForNow" })
       }

@@ -21,6 +21,7 @@ import {
 import { longTtl } from "../../support/longTtl.js"
 import { allKeys } from "../../support/redisSpy.js"
 import { until } from "../../support/until.js"
+import { mayBeLost } from "./mayBeLost.js"
 
 /** The longest pause between two attempts to reconnect, 1.25 seconds, and the attempt. */
 const reconnect = 1_250 + slack
@@ -53,12 +54,12 @@ describe.concurrent("a failover", () => {
       yield* Effect.scoped(a.dlock.once("k"))
       yield* follow
       yield* promote
-      const held = yield* a.dlock.once("k")
+      const held = yield* mayBeLost(a.dlock.once("k"))
       // Tokens also grow for another key whose latest token the new primary does not know.
       const last = yield* Effect.scoped(b.dlock.once("other"))
       yield* goOver
       const [next, took] = yield* timed(Effect.retry(b.dlock.once("k"), { times: 1_000 }))
-      atMost("failover: the next holder", took, reconnect + commandTimeout)
+      atMost("failover: the next holder", took, reconnect + commandTimeout + ttl)
       assert.isAbove(next.fencingToken, held.fencingToken)
       const [error, told] = yield* timed(Effect.flip(held.lost))
       atMost("failover: the first holder is told", told, ttl)

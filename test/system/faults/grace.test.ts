@@ -9,6 +9,7 @@ import { atMost, nothingUnhandled, proxyTo, redis, redisWith, serve, slack, test
 import { needsLinux } from "../../support/needs.js"
 import { serveCold, untilConnected } from "../../support/services.js"
 import { buildSteppedClock, steppedClock } from "../../support/steppedClock.js"
+import { until } from "../../support/until.js"
 import { mayBeLost } from "./mayBeLost.js"
 
 const ttl = 3_000
@@ -18,7 +19,13 @@ const grace = 3_500
 const commandTimeout = 2_000
 
 /** Retries a call while the server is not up yet. */
-const retry = { times: 1_000, while: ({ _tag }: { readonly _tag: string }) => _tag === "BackendError" }
+const retry = {
+  times: 1_000,
+  while: ({ _tag, reason }: { readonly _tag: string; readonly reason?: string }) =>
+    _tag === "BackendError" && reason !== "RefusedForNow"
+}
+
+const inGrace = { _tag: "BackendError", reason: "RefusedForNow" } as const
 
 /** One process holds `k` through a proxy. The other one connects to the server directly. */
 const setup = (options: ServiceOptions = {}) =>
@@ -40,17 +47,17 @@ describe.concurrent("a server that restarts empty while a holder keeps working u
       proxy.stall()
       yield* Effect.promise(() => server.restart())
       yield* held.check
-      const refusal = yield* Effect.flip(Effect.retry(b.dlock.once("k"), retry))
-      assert.deepInclude({ ...refusal }, { reason: "Held", shutBy: "graceAfterRestart" })
+      const refusal = yield* Effect.flip(Effect.retry(b.dlock.lock("k", { wait: 100 }), retry))
+      assert.deepInclude({ ...refusal }, inGrace)
       const [next, took] = yield* timed(b.dlock.lock("k"))
       atMost("graceAfterRestart: the next holder", took, grace + slack)
       assert.strictEqual((yield* Effect.flip(held.check)).reason, "Unreachable")
       assert.isAbove(next.fencingToken, held.fencingToken)
     }))
 
-  test("G73: Without graceAfterRestart, an emptied server grants the lock while the first holder still holds it", () =>
+  test("G73: With `graceAfterRestart: 0`, an emptied server grants the lock while the first holder still holds it", () =>
     Effect.gen(function*() {
-      const { b, held, proxy, server } = yield* setup()
+      const { b, held, proxy, server } = yield* setup({ graceAfterRestart: 0 })
       yield* held.extend()
       proxy.stall()
       yield* Effect.promise(() => server.restart())
@@ -64,8 +71,9 @@ describe.concurrent("a server that restarts with its data, with graceAfterRestar
     Effect.gen(function*() {
       const { b, held, server } = yield* setup({ graceAfterRestart: grace })
       yield* Effect.promise(() => server.restart({ keepData: true }))
-      const refusal = yield* Effect.flip(Effect.retry(b.dlock.once("other"), retry))
-      assert.deepInclude({ ...refusal }, { reason: "Held", shutBy: "graceAfterRestart" })
+      yield* until(() => Effect.runPromise(b.dlock.health))
+      const refusal = yield* Effect.flip(Effect.retry(b.dlock.lock("other", { wait: 100 }), retry))
+      assert.deepInclude({ ...refusal }, inGrace)
       const [, took] = yield* timed(b.dlock.lock("other"))
       atMost("graceAfterRestart: a free lock", took, grace + slack)
       yield* held.extend()

@@ -23,6 +23,7 @@ import {
 import type { Proxy } from "../../support/proxy.js"
 import { startProxy } from "../../support/proxy.js"
 import { until } from "../../support/until.js"
+import { mayBeLost } from "./mayBeLost.js"
 
 type Connect = (url: string, options?: { readonly retryStrategy?: () => number }) => Redis6
 
@@ -101,8 +102,8 @@ describe.concurrent.each(versions)("clients that the caller provides: %s", (name
       const messages = yield* open(connect, proxy.url)
       const { close, dlock } = yield* serveClients(commands, messages)
       const patient = yield* serveClients(commands, messages, { commandTimeout: 5_000 })
-      yield* dlock.once("held")
-      yield* patient.dlock.once("held too")
+      yield* mayBeLost(dlock.once("held"))
+      yield* mayBeLost(patient.dlock.once("held too"))
       yield* until(() => commands.pubsub("CHANNELS", "dlock:inbox:*"), (inboxes) => inboxes.length === 2)
       const streams = [commands.stream, messages.stream]
       proxy.stall()

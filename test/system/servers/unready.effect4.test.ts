@@ -66,7 +66,7 @@ describe.concurrent("a layer with a grace", () => {
       const dlock = yield* build(quorumOf(servers))
       yield* Effect.scoped(dlock.once("k"))
       yield* Effect.forEach(servers, (server) => ask(server, (client) => client.flushall()))
-      assert.deepInclude({ ...yield* Effect.flip(dlock.once("k")) }, { shutBy: "graceAfterRestart" })
+      assert.deepInclude({ ...yield* Effect.flip(dlock.lock("k", { wait: 500 })) }, { reason: "RefusedForNow" })
       // By itself, the layer would ask again after a tenth of the grace at the earliest.
       yield* Effect.forEach(servers, (server) =>
         ask(server, (client) => waitFor(() => client.exists("dlock:server"), 4_000)))
