@@ -4,7 +4,7 @@ import { slotOf } from "../../../src/internal/redis/driver/slots.js"
 import type { RedisServer } from "../../support/redisServer.js"
 import { waitFor } from "../../support/until.js"
 import { ask, clustered, moveSlots } from "../servers/topologies.js"
-import { aWhile, forgetting } from "./deployment.js"
+import { aWhile, replacing } from "./deployment.js"
 import { movable } from "./movingNodes.js"
 import { processFaults } from "./processFaults.js"
 import type { ServerFault } from "./serverFaults.js"
@@ -62,7 +62,7 @@ const start: Topology["start"] = Effect.gen(function*() {
 
   const replaced: ServerFault = (world, primary) =>
     Effect.gen(function*() {
-      yield* forgetting(world, Effect.promise(() => primary.kill()))
+      yield* replacing(world, Effect.promise(() => primary.kill()))
       yield* aWhile(world)
       yield* promote(primary, "FORCE")
       yield* Effect.promise(() => primary.restart())

@@ -112,14 +112,20 @@ export const during = <A>(
   })
 
 /** Runs the effect and records a data loss: Redis can have lost any write made before the effect ended. */
-export const forgetting = <A>(world: World, effect: Effect.Effect<A, never, Scope.Scope>) =>
+export const forgetting = <A>(world: World, effect: Effect.Effect<A, never, Scope.Scope>, hasGrace = false) =>
   Effect.suspend(() => {
     const from = monotonicMicros()
     return Effect.ensuring(
       effect,
-      Effect.sync(() => void world.losses.push({ from, to: monotonicMicros(), fence: 1_000 * (Date.now() + 1) }))
+      Effect.sync(() => {
+        world.losses.push({ from, to: monotonicMicros(), fence: 1_000 * (Date.now() + 1), hasGrace })
+      })
     )
   })
+
+/** Like `forgetting`, for an effect that ends a server process before its successor gets a request. */
+export const replacing = <A>(world: World, effect: Effect.Effect<A, never, Scope.Scope>) =>
+  forgetting(world, effect, true)
 
 /** Waits for the faults of all processes and their networks to end, and lets none begin until the scope closes. */
 export const calm = (world: World): Effect.Effect<void, never, Scope.Scope> =>
@@ -157,6 +163,7 @@ export const heard = ({ closed, diedAt, name, program, startMillis, stops, worke
   closed,
   diedAt,
   name,
+  isPrevious: program.isPrevious,
   stops,
   messages: worker.messages,
   details: () =>

@@ -3,8 +3,9 @@
  *
  * Mutual exclusion has these exceptions:
  *
- * - If Redis has lost a lease, its holder counts only until that loss. The time of each grant, by the server's clock,
- *   is read from its fencing token.
+ * - If Redis has lost a lease and has no grace, its holder counts only until that loss. The time of each grant, by the
+ *   server's clock, is read from its fencing token. A restart or a failover has a grace, unless a new process may have
+ *   been the first on the server, or a process runs the previous release.
  * - After a planned failover of Sentinel, the old primary keeps accepting writes. Two holders are excused for only 2
  *   seconds, counted from when all sentinels have switched and no process has a fault.
  *
@@ -100,6 +101,19 @@ const remembered = (losses: ReadonlyArray<Loss>, ttl: number) => (held: Held): R
   return [to === held.to ? held : { ...held, to, writes: held.writes.filter((at) => at < to) }]
 }
 
+/** Whether the process may have used the server of a loss during its grace, without knowing the one before. */
+const isNewAt = ({ from, to }: Loss, ttl: number) => (process: Heard): boolean => {
+  const turns = turnsOf(process)
+  const hadEntered = (what: string) =>
+    turns.some(({ asked, entered }) => asked.what === what && entered !== undefined && entered.at < from)
+  return (process.diedAt ?? Infinity) > from && turns.some(({ asked }) => asked.at < to + 1_000 * ttl) &&
+    !["lock", "permit"].every(hadEntered)
+}
+
+/** The losses after which the guarantees allow a second holder. */
+const unprotected = ({ losses, processes, ttl }: Record): ReadonlyArray<Loss> =>
+  losses.filter((loss) => !loss.hasGrace || processes.some((one) => one.isPrevious || isNewAt(loss, ttl)(one)))
+
 const eventsOf = ({ fence, from, key, process, to, token, writes }: Held): ReadonlyArray<LockEvent> => {
   const hold = { key, process, token, fence: Number.isNaN(fence) ? 0 : fence }
   return [
@@ -113,7 +127,7 @@ const judgeHolds = (record: Record, turns: ReadonlyArray<Turn>, calls: ReadonlyA
   const deaths = new Map(
     record.processes.flatMap(({ diedAt, name }) => diedAt === undefined ? [] : [[name, diedAt] as const])
   )
-  const held = [...turns.flatMap(heldIn), ...calls.flatMap(heldBy)].flatMap(remembered(record.losses, record.ttl))
+  const held = [...turns.flatMap(heldIn), ...calls.flatMap(heldBy)].flatMap(remembered(unprotected(record), record.ttl))
   const historyOf = (belongs: (held: Held) => boolean) => untilDeath(held.filter(belongs).flatMap(eventsOf), deaths)
   const isPermit = ({ key }: Held) => key.startsWith("permit ")
   const isLock = (held: Held) => !isPermit(held)
@@ -302,6 +316,7 @@ export const judge = (record: Record): Verdict => {
       "multis": called.length + entered.filter(({ what }) => what === "multi").length,
       "unguarded holds": unguarded.filter(({ entered }) => entered !== undefined).length,
       "unguarded holds stopped": unguarded.filter(wasStopped).length,
+      "losses behind a grace": record.losses.length - unprotected(record).length,
       "fanout runs": runs.length,
       "fanout answers": answered.length,
       ...Object.fromEntries(

@@ -32,7 +32,7 @@ const packagesOf = (client: string): Plugin => ({
   }
 })
 
-/** test/support/process.ts assembles a service from the sources' internals. A release must run its own. */
+/** test/support/process.ts assembles a service from the sources' internals. The soak judges what users run. */
 const publicLayer: Plugin = {
   name: "public layer",
   setup: ({ onLoad }) =>
@@ -55,7 +55,7 @@ export const programFor = (client: string, isPrevious = false): Effect.Effect<Pr
   Effect.flatMap(folder, (folder) =>
     Effect.promise(async (): Promise<Program> => {
       fs.writeFileSync(new URL("package.json", folder), JSON.stringify({ type: "module" }))
-      const plugins = [packagesOf(client), ...isPrevious ? [publicLayer, libraryAt(previousIndex())] : []]
+      const plugins = [packagesOf(client), publicLayer, ...isPrevious ? [libraryAt(previousIndex())] : []]
       const edition = isPrevious ? "4" : tested
       if (client in ioredis) plugins.push(withEffect(edition))
       await bundle(new URL("../faults/worker.ts", import.meta.url), folder, edition, ...plugins)

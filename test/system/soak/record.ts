@@ -16,12 +16,16 @@ export interface Fault extends Span {
 export interface Loss extends Span {
   /** The same moment as `to`, by the clock that fencing tokens derive from. */
   readonly fence: number
+  /** Another server has replaced the one that had them, so the grace must keep a second holder out (G117). */
+  readonly hasGrace?: boolean
 }
 
 export interface Heard {
   readonly name: string
   /** Its client, and the last that it printed. */
   readonly details?: () => string
+  /** It runs the previous release, which has no grace by default. */
+  readonly isPrevious?: boolean
   readonly messages: ReadonlyArray<any>
   /** The periods in which the process was stopped. */
   readonly stops: ReadonlyArray<Span>

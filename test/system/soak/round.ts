@@ -57,14 +57,17 @@ const untilAllHaveAll = ({ processes }: World, since: number) =>
     return waitFor(() => living.every((process) => hasAll(heard(process), since)), recoveryMillis).catch(() => false)
   })
 
+/** The note of the grace outlasts all locks by a day (R42). */
+const keysLeft = async ({ url }: RedisServer) => (await keysInUse(url)).filter((key) => !key.startsWith("dlock:server"))
+
 /** The keys that remain after the outcomes of flights have expired, with their remaining ttls. */
 const keysInTheEnd = (primary: RedisServer) =>
   Effect.gen(function*() {
     const keys = yield* Effect.promise(async () => {
-      await waitFor(async () => (await keysInUse(primary.url)).length === 0, 2 * ttl + commandTimeout).catch(() => {})
+      await waitFor(async () => (await keysLeft(primary)).length === 0, 2 * ttl + commandTimeout).catch(() => {})
       return allKeys(primary.url)
     })
-    const left = yield* Effect.promise(() => keysInUse(primary.url))
+    const left = yield* Effect.promise(() => keysLeft(primary))
     const describe = (key: string) => ask(primary, async (client) => `${key}, for ${await client.pttl(key)} ms more`)
     return { all: keys.length, left: yield* Effect.forEach(left, describe) }
   })

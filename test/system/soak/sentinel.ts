@@ -4,7 +4,7 @@ import * as Exit from "effect/Exit"
 import * as Scope from "effect/Scope"
 import { waitFor } from "../../support/until.js"
 import { ask, follow, watched } from "../servers/topologies.js"
-import { aWhile, calm, forgetting, ttl } from "./deployment.js"
+import { aWhile, calm, forgetting, replacing, ttl } from "./deployment.js"
 import { movable } from "./movingSentinels.js"
 import { killed, processFaults, sentinelFaults } from "./processFaults.js"
 import type { ServerFault } from "./serverFaults.js"
@@ -56,7 +56,7 @@ const start: Topology["start"] = Effect.gen(function*() {
   const replaced: ServerFault = (world) =>
     Effect.gen(function*() {
       yield* follow(replica, primary)
-      yield* forgetting(world, Effect.promise(() => primary.kill()))
+      yield* replacing(world, Effect.promise(() => primary.kill()))
       yield* downAfter(500)
       yield* untilSwitched
       yield* downAfter(downAfterMillis)
@@ -100,7 +100,7 @@ const start: Topology["start"] = Effect.gen(function*() {
       const outdated = world.random.pick(sentinels)
       const others = sentinels.filter((sentinel) => sentinel !== outdated)
       yield* follow(replica, primary)
-      yield* forgetting(world, Effect.promise(() => Promise.all([primary.kill(), outdated.kill()])))
+      yield* replacing(world, Effect.promise(() => Promise.all([primary.kill(), outdated.kill()])))
       yield* downAfter(500, others)
       yield* untilNextIsNamedBy(others)
       yield* downAfter(downAfterMillis, others)

@@ -5,7 +5,7 @@ import type { Redis as Client } from "ioredis"
 import type { RedisServer } from "../../support/redisServer.js"
 import { ask } from "../servers/topologies.js"
 import type { World } from "./deployment.js"
-import { aWhile, forgetting } from "./deployment.js"
+import { aWhile, forgetting, replacing } from "./deployment.js"
 import { proxyTo, user } from "./topology.js"
 
 export type ServerFault = (world: World, primary: RedisServer) => Effect.Effect<unknown, never, Scope.Scope>
@@ -61,7 +61,7 @@ const killSubscribers = once((client) => client.client("KILL", "TYPE", "PUBSUB")
 export const serverFaults: { readonly [kind: string]: ServerFault } = {
   "Redis: stopped (SIGSTOP)": frozen,
   "Redis: killed and started with its data": restart(true),
-  "Redis: killed and started empty": forgetful(restart(false)),
+  "Redis: killed and started empty": (world, primary) => replacing(world, restart(false)(world, primary)),
   "Redis: FLUSHALL": forgetful(once((client) => client.flushall())),
   "Redis: SCRIPT FLUSH": (_, primary) =>
     Effect.repeat(Effect.andThen(ask(primary, (client) => client.script("FLUSH")), Effect.sleep(20)), { times: 10 }),

@@ -2,7 +2,7 @@
 import * as Effect from "effect/Effect"
 import type { Proxy } from "../../support/proxy.js"
 import { ask, follow, replicated } from "../servers/topologies.js"
-import { forgetting } from "./deployment.js"
+import { replacing } from "./deployment.js"
 import { processFaults } from "./processFaults.js"
 import type { ServerFault } from "./serverFaults.js"
 import { serverFaults, unshardedFaults } from "./serverFaults.js"
@@ -18,7 +18,7 @@ const start: Topology["start"] = Effect.gen(function*() {
   const failover: ServerFault = (world) =>
     Effect.gen(function*() {
       const [old, next] = [primary, replica]
-      yield* forgetting(
+      yield* replacing(
         world,
         Effect.gen(function*() {
           yield* ask(next, (client) => client.replicaof("NO", "ONE"))

@@ -39,7 +39,7 @@ export const user = { username: "app", password: "pass" }
 export const rights = [
   ...["on", `>${user.password}`, "resetkeys", "~dlock:*", "resetchannels", "&dlock:inbox:*", "-@all"],
   ..."+eval +evalsha +time +info +ping +subscribe +unsubscribe +publish +pubsub|numsub".split(" "),
-  ..."+get +set +del +exists +pexpireat +hget +hmget +hset +hdel +hlen".split(" "),
+  ..."+get +set +del +exists +pexpireat +persist +pttl +hget +hmget +hset +hdel +hlen".split(" "),
   ..."+zadd +zrem +zcard +zcount +zscore +zrank +zrange +zrangebyscore".split(" ")
 ]
 
