@@ -41,6 +41,17 @@ const setup = (policy = "volatile-lru") =>
 const note = "test:server"
 
 describe("under a volatile policy", () => {
+  it.live("R8, R86: Another program's hash in place of a pinned lock gets no expiry", () =>
+    Effect.gen(function*() {
+      const { a, client, pinned, pttl } = yield* setup()
+      granted(yield* a.once("A"))
+      yield* Effect.promise(() => client.multi().del(record).hset(record, "name", "foreign").exec())
+      yield* Effect.promise(() => client.zadd(pins, "XX", 1_000, record))
+      granted(yield* a.once("B", { key: "other" }))
+      assert.notInclude(yield* pinned, record)
+      assert.strictEqual(yield* pttl(record), -1)
+    }))
+
   for (const policy of ["volatile-lru", "volatile-lfu", "volatile-random", "volatile-ttl"]) {
     it.live(`G118, R86: A Redis that overflows under ${policy} evicts no held lock, ticket, cron record or note`, () =>
       Effect.gen(function*() {

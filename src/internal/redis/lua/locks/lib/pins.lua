@@ -34,7 +34,8 @@ function reviewPin(key)
   -- Only a lock's record has its expiry in it. Any other key that has one again was written without pins.
   if till or not found.err and redis.pcall("PTTL", key) == -1 then
     if sweepAt ~= "0" then call("PEXPIREAT", order, till or noted) end
-    call("PEXPIREAT", key, till or noted)
+    -- R8 (failure isolation): in place of a lock's record, anything else belongs to another program.
+    if till or order == key then call("PEXPIREAT", key, till or noted) end
   end
   call("ZREM", pinsKey, key)
 end
