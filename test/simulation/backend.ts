@@ -85,7 +85,8 @@ const [leases, aside] = [4e15, 6e15]
 /** The key in which processes record how long they have observed a server. */
 const serverKey = "dlock:server"
 
-const highWaterKey = "dlock:highwater"
+/** The keys that belong to no lock or flight. */
+const commonKeys = new Set([serverKey, "dlock:highwater", "dlock:highwater:pins"])
 
 const partsOfFlights = ["state", "followers", "marks", "outcomes"] as const
 
@@ -98,7 +99,6 @@ export class Backend {
   /** Caches the view of each lock until one of its keys changes or expires. */
   private readonly views = new Map<string, { readonly view: LockView; readonly until: number }>()
 
-  private wasShut = false
   /** The number of Redis calls that the current script has made. */
   private calls = 0
   /**
@@ -157,7 +157,7 @@ export class Backend {
   }
 
   private onChange(redisKey: string): void {
-    if (redisKey === serverKey || redisKey === highWaterKey) return
+    if (commonKeys.has(redisKey)) return
     this.views.delete(this.nameOf(redisKey))
   }
 
@@ -172,8 +172,6 @@ export class Backend {
 
   /** Runs a script command. The caller checks whether the server has the script cached. */
   run(command: ReadonlyArray<string>): Reply {
-    const [, grace, watched, run] = /^grace (\d+) (\d+) (\w*) \w* \w* \S*$/.exec(command.at(-1)!) ?? []
-    if (grace !== undefined) this.wasShut = run !== this.server.run || Number(watched) < Number(grace)
     this.calls = 0
     this.redis.isFull = this.server.fullUntil > this.server.world.now
     const reply = listed(inText(this.redis.call("EVAL", scriptOf(command)!.lua, ...command.slice(2).map(toBytes))))
@@ -292,7 +290,7 @@ export class Backend {
   keys(): ReadonlyArray<string> {
     const { database } = this.redis
     return [...database.entries.keys()].filter((key) =>
-      key !== this.spoiled?.key && key !== serverKey && key !== highWaterKey && database.get(key) !== undefined
+      key !== this.spoiled?.key && !commonKeys.has(key) && database.get(key) !== undefined
     )
   }
 
@@ -318,8 +316,18 @@ export class Backend {
     if (redisKey.endsWith(":order")) this.orderless.add(redisKey.slice(0, -":order".length))
   }
 
-  isShut(): boolean {
-    return this.wasShut
+  /** Whether a `volatile-*` policy may evict the key. */
+  hasExpiry(redisKey: string): boolean {
+    return (this.entryAt(redisKey)?.expiresAt ?? Infinity) < Infinity
+  }
+
+  /** The Redis keys of a lock. */
+  keysOf(name: string): ReadonlyArray<string> {
+    return ["fence", "order"].map((part) => `${this.locks.get(name)}:${part}`)
+  }
+
+  hasNote(): boolean {
+    return this.redis.database.get(serverKey) !== undefined
   }
 
   beWatched(): void {

@@ -70,6 +70,7 @@ const outage = (change: (world: World) => void): Fault => (world) => {
 
 const loseData = (world: World, isRestart = true): void => {
   world.server.backend.clear()
+  world.server.grace.onFlush()
   world.judge.onDataLost(isRestart)
   world.log("server", () => "has lost its data")
 }
@@ -77,6 +78,7 @@ const loseData = (world: World, isRestart = true): void => {
 /** Steps the server's clock forward, so existing leases expire early. */
 const stepForward = (world: World, millis: number): void => {
   world.server.offsetMillis += millis
+  world.server.grace.onStepForward()
   world.judge.taint()
   world.log("server", () => `sees its clock step by ${millis} ms`)
 }
@@ -181,7 +183,7 @@ export const faults: Readonly<Record<string, Fault>> = {
   },
   "key evicted": (world) => {
     const { backend } = world.server
-    const keys = backend.keys()
+    const keys = backend.keys().filter((key) => !world.isVolatile || backend.hasExpiry(key))
     if (keys.length === 0) return
     const key = world.random.pick(keys)
     const { kind, part } = parseKey(key)

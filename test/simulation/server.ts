@@ -8,7 +8,9 @@ import * as Asked from "./asked.js"
 import { Backend } from "./backend.js"
 import * as Batches from "./batches.js"
 import type { Connection } from "./connection.js"
+import { GraceJudge } from "./graceJudge.js"
 import { libraries } from "./library.js"
+import type { Process } from "./process.js"
 import type { CallRefusal } from "./refusals.js"
 import type { World } from "./world.js"
 
@@ -30,9 +32,9 @@ export class Server {
   isUp = true
   /** The number of the current server process, used as its run id. */
   private runs = 1
-  /** When the current server process started, by the world's clock. The first one started a day before the world. */
-  private startedAt = -dayMillis
-  /** The same moment by the server's own clock. */
+  /** The run id of the primary that this process has taken over from, or "0". */
+  private former = "0"
+  /** When the current server process started, by its own clock. The first one started a day before the world. */
   private startedAtMillis = this.offsetMillis - dayMillis
   private busyUntil = 0
   /** Commands that arrived while the server was busy. */
@@ -52,10 +54,12 @@ export class Server {
   /** The hashes of the cached scripts. */
   readonly scripts = new Set<string>()
   readonly backend: Backend
+  grace: GraceJudge
   private readonly ears = new Map<string, Ear>()
 
   constructor(readonly world: World, before?: Backend) {
     this.backend = before?.copyFor(this) ?? new Backend(this)
+    this.grace = new GraceJudge(this)
   }
 
   /** Whether this is the server that clients should use. */
@@ -75,20 +79,13 @@ export class Server {
     // Like Redis, subtract whole seconds of a clock that can step.
     const seconds = Math.floor(this.nowMillis() / 1_000) - Math.floor(this.startedAtMillis / 1_000)
     return `run_id:${this.run}\r\nuptime_in_seconds:${seconds}\r\nserver_time_usec:${this.nowMicros()}\r\n` +
-      `role:master\r\nmaster_replid:${this.run}\r\nmaster_replid2:0\r\n`
+      `role:master\r\nmaster_replid:${this.run}\r\nmaster_replid2:${this.former}\r\n` +
+      (this.world.isVolatile ? "maxmemory:1000000\r\nmaxmemory_policy:volatile-lru\r\n" : "")
   }
 
   /** Whether the last command ran in a grace period, which allows no new grants after a possible restart (R42). */
   get isShut(): boolean {
-    return this.world.graceMillis !== undefined && this.backend.isShut()
-  }
-
-  /** R42: the grace period lasts its full length, even if clocks step. */
-  private checkGrace(): void {
-    const { graceMillis = 0, now } = this.world
-    if (!this.isShut && now - this.startedAt < graceMillis) {
-      this.world.violate("the grace is as long as promised", `it ended after ${now - this.startedAt} ms`)
-    }
+    return this.grace.isShut
   }
 
   nowMicros(): number {
@@ -179,7 +176,12 @@ export class Server {
 
   private reply(command: ReadonlyArray<string>, connection: Connection, epoch: number): Reply {
     const [name = "", text = ""] = command
-    if (this.refusesUntil > this.world.now) return refusal(this.refusesWith)
+    // Redis answers `INFO` even if it refuses writes.
+    const isSpared = name === "INFO" && !/^(BUSY|LOADING|NOPERM)/.test(this.refusesWith)
+    if (this.refusesUntil > this.world.now && !isSpared) {
+      this.grace.onRefused(connection.process, command)
+      return refusal(this.refusesWith)
+    }
     switch (name) {
       case "PING":
         return { ok: "PONG" }
@@ -197,12 +199,12 @@ export class Server {
         return 0
       case "EVALSHA":
         return this.scripts.has(text)
-          ? this.runScript(command)
+          ? this.runScript(connection.process, command)
           : refusal("NOSCRIPT No matching script. Please use EVAL.")
       case "EVAL":
         if (libraries.some(({ publish }) => text === publish)) return this.publish(command.at(-2)!, command.at(-1)!)
         this.scripts.add(Asked.scriptOf(command)!.sha)
-        return this.runScript(command)
+        return this.runScript(connection.process, command)
       default:
         throw new Error(`No command is named ${name}`)
     }
@@ -214,16 +216,16 @@ export class Server {
     this.log(() => `refuses ${name}`)
   }
 
-  private runScript(command: ReadonlyArray<string>): Reply {
+  private runScript(process: Process, command: ReadonlyArray<string>): Reply {
     return Batches.isBatch(command)
-      ? Batches.replyOf(Batches.partsOf(command).map((part) => this.runPart(part)))
-      : this.runOne(command, (command) => this.backend.run(command))
+      ? Batches.replyOf(Batches.partsOf(command).map((part) => this.runPart(process, part)))
+      : this.runOne(process, command, (command) => this.backend.run(command))
   }
 
   /** Runs one part of a batch. The judge sees it as a standalone command. */
-  private runPart(part: Batches.Part): Reply {
+  private runPart(process: Process, part: Batches.Part): Reply {
     let reply: Reply = null
-    const own = this.runOne(part.own, () => {
+    const own = this.runOne(process, part.own, () => {
       reply = Batches.inFull(this.backend.run(part.call), 1)
       return Batches.ownReply(part, reply)
     })
@@ -234,15 +236,24 @@ export class Server {
     return reply
   }
 
-  private runOne(command: ReadonlyArray<string>, play: (command: ReadonlyArray<string>) => Reply): Reply {
+  private runOne(
+    process: Process,
+    command: ReadonlyArray<string>,
+    execute: (command: ReadonlyArray<string>) => Reply
+  ): Reply {
+    const play = () => {
+      const reply = execute(command)
+      this.grace.onScript(process, command, reply)
+      return reply
+    }
     const asked = Asked.parse(command)
-    if (asked === undefined) return play(command)
+    if (asked === undefined) return play()
     if (asked.verb === "finish" && this.refusesOutcomesUntil > this.world.now) {
       return refusal("OOM command not allowed when used memory > 'maxmemory'.")
     }
     const run = () => {
-      const reply = this.world.flights.retention.onCommand(this, asked, () => play(command))
-      if (mayGrant.has(asked.verb)) this.checkGrace()
+      const reply = this.world.flights.retention.onCommand(this, asked, play)
+      if (mayGrant.has(asked.verb)) this.grace.check(process, command)
       return reply
     }
     return this.isPrimary ? this.world.judge.onCommand(asked, run) : this.world.judge.onOldServer(this, asked, run)
@@ -259,11 +270,11 @@ export class Server {
 
   // ------------------------------------------------------------------------------------------------------- faults
 
-  /** Starts a new server process. */
+  /** Starts a new server process, unless a replica has just taken over. */
   start(): void {
     this.isUp = true
-    this.startedAt = this.world.now
-    this.startedAtMillis = this.nowMillis()
+    this.grace = new GraceJudge(this, this.world.now)
+    if (this.former === "0") this.startedAtMillis = this.nowMillis()
   }
 
   /** Whether the replicas have all of this server's writes. */
@@ -296,8 +307,10 @@ export class Server {
     }
     this.runs = before.runs + 1
     this.offsetMillis += aheadMillis
-    this.startedAt = this.world.now
-    this.startedAtMillis = this.nowMillis()
+    this.former = `${before.isUp ? before.runs : before.runs - 1}`
+    this.grace = new GraceJudge(this, this.world.now)
+    // A promotion does not reset the uptime.
+    this.startedAtMillis = this.nowMillis() - dayMillis
     this.backMillis = before.backMillis + Math.max(0, -aheadMillis)
     this.world.server = this
     judge.onDataLost(true, aheadMillis <= 0)
@@ -308,6 +321,7 @@ export class Server {
   stop(): void {
     this.isUp = false
     this.runs++
+    this.former = "0"
     this.backlog.length = 0
     this.scripts.clear()
     for (const channel of [...this.ears.keys()]) this.unsubscribe(channel)

@@ -42,6 +42,12 @@ export class World extends BaseWorld {
   isClosing = false
   /** How long a restarted server grants nothing new (R42). */
   graceMillis: number | undefined
+  /** That grace is the default one, which needs evidence of the restart. The previous release then has none. */
+  hasDefaultGrace = false
+  /** The processes to which a server has refused a command that watches it. */
+  readonly unwatching = new Set<Process>()
+  /** The server has the policy `volatile-lru`, so it evicts only keys that have an expiry (R86). */
+  isVolatile = false
   /** A fixed limit of unanswered requests (R76). */
   unansweredMax: number | undefined
   /** All processes wait for replicas (R49). Otherwise only one does. */

@@ -34,7 +34,8 @@ export class Process {
     this.host = new Host(world, name, world.random.between(0.995, 1.005), world.random.between(0, 1e6))
     world.log(name, () => `uses ${driver}, in database ${world.database}`)
     world.count(`processes with ${driver}`)
-    const layer = Dlock.layerOptions({ commandTimeout: commandTimeoutMillis, metadata: name }).pipe(
+    // The layer's `ttl` only sets the grace, which would otherwise hide how soon a connection recovers.
+    const layer = Dlock.layerOptions({ commandTimeout: commandTimeoutMillis, metadata: name, ttl: 100 }).pipe(
       Layer.provide(PubSubLayer.layer),
       Layer.provide(drivers[driver](this))
     )
@@ -76,6 +77,6 @@ export class Process {
   private fanout(id: string) {
     const job = Effect.delay(Effect.succeed(resultOf(id)), 2 * pauseMillisMax)
     const check = (result: string) => this.world.judge.onResult(this, id, result === resultOf(id))
-    return Effect.map(Dlock.fanout(id, job, { keep: "10 seconds" }), check)
+    return Effect.map(Dlock.fanout(id, job, { keep: "10 seconds", ttl: "10 seconds" }), check)
   }
 }

@@ -52,6 +52,10 @@ class Simulation implements Fleet {
     world.latencyMillisMax = world.random.pick([1, 5, 30])
     world.hasReplicas = world.seed % 8 === 1
     this.profile = profileOf(world.random)
+    // The others have `graceAfterRestart: 0`.
+    world.hasDefaultGrace = world.seed % 5 !== 0
+    if (world.hasDefaultGrace) world.graceMillis = this.profile.options.ttl + this.profile.options.lockDelay
+    world.isVolatile = world.seed % 3 === 0
     this.topology = (world.seed % 4 === 3 ? quorum : singleServer)(world, this)
     this.judge = new CronJudge(world, this.profile, this.topology)
     world.log("", () => JSON.stringify(this.profile))
