@@ -72,7 +72,7 @@ export const mutations: ReadonlyArray<Mutation> = [
       "lock.place, aliveUntil, rank > 0)",
       "lock.place, aliveUntil, true)"
     ],
-    ["a server that has begun anew takes over an old fence", "R24", "graceUntil > fence / 1000 and", "false and"],
+    ["a server that has begun anew takes over an old fence", "R24", "graceUntil() > fence / 1000 and", "false and"],
     ["notAfter is not looked at", "R3", "if now >= notAfter then", "if notAfter < 0 then"],
     [
       "the first acquire sets the limit for ever",
@@ -95,10 +95,16 @@ export const mutations: ReadonlyArray<Mutation> = [
     ]
   ]),
   ...inFile("locks/age.lua", [
-    ["the shortest time counts", "R42", "math.max(noted, watchedMillis)", "math.min(noted, watchedMillis)"]
+    ["the shortest time counts", "R42", "math.max(noted, watchedMillis)", "math.min(noted, watchedMillis)"],
+    [
+      "a process forgets the server that it has watched",
+      "R42",
+      "local isOther = known.run ~= \"\" and not isWatched",
+      "local isOther = false"
+    ]
   ]),
   ...inFile("locks/lib/lock.lua", [
-    ["a server that has begun anew grants at once", "R42", "graceUntil > now and 0 or ", ""],
+    ["a server that has begun anew grants at once", "R42", "graceUntil() > now and 0 or ", ""],
     ["fences only count", "fencing", "math.max(last + 1, fence or nowMicros)", "lock.last + 1"],
     [
       "fences only tell the time, on Redis",
@@ -270,7 +276,7 @@ export const mutations: ReadonlyArray<Mutation> = [
   ]),
   ...inFile("locks/takeOver.lua", [
     ["a lock that is worked under can be adopted", "R50", " and itsInbox == \"-\"", ""],
-    ["a ticket is good in the grace", "R50", "if graceUntil > now", "if false"],
+    ["a ticket is good in the grace", "R50", "if graceUntil() > now", "if false"],
     ["permits are counted twice when they are handed over", "R50", "lock.others = lock.others - permits", ""]
   ]),
   ...inFile("locks/revoke.lua", [
@@ -289,7 +295,7 @@ export const mutations: ReadonlyArray<Mutation> = [
     ["a full Redis grants a free lock after a release", "R8", "not isFull and ", ""],
     ["a full Redis grants a lock on the general path", "R8", "isFull and acquireTerms and SEND_ALONE", "false"],
     ["a free lock is granted to a late request", "R3", "acquireTerms.notAfter > now and ", ""],
-    ["a free lock is granted during the grace", "R42", " and graceUntil <= now", ""],
+    ["a free lock is granted during the grace", "R42", " and graceUntil() <= now", ""],
     ["a free lock is granted without its delay", "R48", " + delayMillis", ""],
     [
       "a free lock is granted without the fence that was asked for",
@@ -297,7 +303,12 @@ export const mutations: ReadonlyArray<Mutation> = [
       "acquireTerms.fence == \"0\" and microDigits or acquireTerms.fence",
       "microDigits"
     ],
-    ["a free lock takes over a fence from before the grace", "R24", "graceUntil <= acquireTerms.fence / 1000", "true"],
+    [
+      "a free lock takes over a fence from before the grace",
+      "R24",
+      "graceUntil() <= acquireTerms.fence / 1000",
+      "true"
+    ],
     [
       "a free semaphore grants more permits than it has",
       "R12",
