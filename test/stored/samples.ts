@@ -134,6 +134,16 @@ const locks: ReadonlyArray<Sample> = [
     since: "4.0.0",
     store: (setting) => afterGrace(setting),
     read: (setting) => Effect.map(afterGrace(setting), (key) => assert.strictEqual(key, "grace"))
+  },
+  {
+    name: "The note of another server begins the default grace",
+    since: "4.20.0",
+    store: ({ Dlock }) => Dlock.withLock(Effect.void, "noted"),
+    read: (setting) =>
+      setting.Dlock.inspect("noted").pipe(
+        Effect.map(({ grace }) => assert(grace !== undefined)),
+        Effect.provide(layerOf(setting, { ttl: 30_000 }))
+      )
   }
 ]
 
