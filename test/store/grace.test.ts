@@ -138,7 +138,7 @@ const make = () => {
   const ask = (watchedMillis: number, seen: Identity = unknown, options: Asking = {}) => {
     const { expires = false, isReadOnly = false, losesWithData = false, mayMove = false, unseenMillis = 0 } = options
     const known = { ...seen, watchedMillis, unseenMillis, mayMove }
-    const answer = server.age({ keys: ["server"], known, losesWithData, expires, isReadOnly })
+    const answer = server.age({ keys: ["server"], known, losesWithData, expires, isReadOnly, graceMillis: 0 })
     return answer._tag === "Age" ? answer : assert.fail(answer._tag)
   }
   /** How long ago the server has replaced another, or `undefined` without evidence of that. */

@@ -146,6 +146,25 @@ describe("under a volatile policy", () => {
       assert.strictEqual(yield* Effect.promise(() => client.exists(others)), 0)
     }))
 
+  it.live("G118, R86: A cron record from before the pins is pinned when it is read", () =>
+    Effect.gen(function*() {
+      const { a, client, lasting } = yield* setup()
+      yield* a.store.advance("job", offerOf())
+      const [key = ""] = (yield* lasting).filter((key) => key !== note)
+      yield* Effect.promise(() => client.multi().zrem(pins, key).pexpire(key, long).exec())
+      yield* a.store.advance("job")
+      assert.include(yield* lasting, key)
+      almost(Number(yield* Effect.promise(() => client.zscore(pins, key))) - Date.now(), long)
+    }))
+
+  it.live("G118, R86: `health` shows a policy that has changed to one that evicts locks", () =>
+    Effect.gen(function*() {
+      const { client, url } = yield* setup()
+      const { dlock } = yield* serveLogged(url)
+      yield* Effect.promise(() => client.config("SET", "maxmemory-policy", "allkeys-lru"))
+      assert.strictEqual((yield* dlock.health).servers[0]?.evictsBy, "allkeys-lru")
+    }))
+
   it.live("G118, R86: A sweep keeps a lock that a process without pins has extended", () =>
     Effect.gen(function*() {
       const { a, client, pttl } = yield* setup()

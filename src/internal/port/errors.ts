@@ -61,7 +61,7 @@ export const ticketOver = ([{ key }]: NonEmptyReadonlyArray<LockAcquisitionError
 class InGrace extends Error {
   constructor(readonly leftMillis: number) {
     super(
-      `it has just started or failed over, and grants no new locks for another ${Math.ceil(leftMillis / 1_000)} s ` +
+      `it has started or failed over, and grants no new locks for another ${Math.ceil(leftMillis / 1_000)} s ` +
         "(`graceAfterRestart`)"
     )
     this.stack = `Error: ${this.message}`

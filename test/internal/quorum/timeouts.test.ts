@@ -116,7 +116,8 @@ const unwatched: Age = {
   watchedMillis: 0,
   node: "",
   replacedAt: 0,
-  replacedMillis: 0
+  replacedMillis: 0,
+  graceMillis: 0
 }
 
 describe("R42: the polls of `graceAfterRestart`", () => {

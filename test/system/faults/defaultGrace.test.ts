@@ -1,4 +1,5 @@
 /** Without any option, a server that has replaced another grants nothing new for one `ttl` (R42, restart grace). */
+import * as TestEdition from "#test-edition"
 import { assert, describe, it } from "@effect/vitest"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
@@ -124,13 +125,15 @@ describe.concurrent("a server that has restarted with its data", () => {
     "R42: Under `TestClock` a call skips the grace, which would never end, and warns once",
     () =>
       Effect.gen(function*() {
-        const { dlock, lines } = yield* restarted(longGrace)
+        const { dlock } = yield* restarted(longGrace)
+        const lines: Array<string> = []
+        const logged = TestEdition.loggedTo(({ message }) => lines.push(String(message)))
         const from = performance.now()
-        yield* onceUp(use(dlock))
+        yield* logged(onceUp(use(dlock)))
         assert.isAtLeast(performance.now() - from, 1_900)
-        yield* Effect.scoped(dlock.once(key))
+        yield* logged(Effect.scoped(dlock.once(key)))
         assert.isBelow(performance.now() - from, 10_000)
-        assert.lengthOf(lines.filter(({ text }) => /clock stands still.*graceAfterRestart: 0/.test(text)), 1)
+        assert.lengthOf(lines.filter((text) => /clock stands still.*graceAfterRestart: 0/.test(text)), 1)
       }),
     30_000
   )

@@ -62,7 +62,11 @@ test(
       assert.strictEqual(outcomes.interrupted + outcomes.done, asked)
 
       atMost("only the fence key left after that", yield* untilOnlyFences(url), 1_000)
-      assert.deepStrictEqual(yield* Effect.promise(() => allKeys(url)), ["dlock:highwater", "dlock:lock:{k}:fence"])
+      assert.deepStrictEqual(yield* Effect.promise(() => allKeys(url)), [
+        "dlock:highwater",
+        "dlock:lock:{k}:fence",
+        "dlock:server"
+      ])
       for (const { dlock } of services) {
         const [, took] = yield* timed(Effect.scoped(dlock.once("k")))
         atMost("once after that", took, slack)

@@ -92,11 +92,11 @@ test(
       worker.send(0)
       assert.deepStrictEqual(yield* Effect.promise(() => worker.exited), { code: 0, signal: null }, worker.output())
       yield* until(connections, (now) => now === 0)
-      // As docs/operations.md says, the mark and the records remain. No key returns after those are deleted.
+      // As docs/operations.md says, the mark, the note and the records remain. No key returns after those are deleted.
       const left = yield* Effect.promise(() => allKeys(server.url))
       assert.isAbove(left.length, 0)
       for (const key of left) {
-        assert.match(key, /^dlock:(highwater|(lock|semaphore|readWriteLock):\{[^}]+\}:(fence|order))$/)
+        assert.match(key, /^dlock:(highwater|server|(lock|semaphore|readWriteLock):\{[^}]+\}:(fence|order))$/)
       }
       yield* Effect.promise(() => admin.del(...left))
       yield* Effect.sleep(ttl)

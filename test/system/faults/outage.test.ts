@@ -117,11 +117,11 @@ describe.concurrent("a Redis that is down", () => {
       assert.isAtMost(lines.length, 8 + 2)
     }))
 
-  test("An idle service works at once after Redis restarts without its data and scripts", () =>
+  test("An idle service without a grace works at once after Redis restarts without its data and scripts", () =>
     Effect.gen(function*() {
       yield* nothingUnhandled
       const server = yield* redis
-      const { commands, dlock } = yield* serve(server.url)
+      const { commands, dlock } = yield* serve(server.url, { graceAfterRestart: 0 })
       const before = yield* Effect.scoped(dlock.once("k"))
       yield* Effect.promise(() => server.restart())
       yield* until(() => commands.status === "ready")
@@ -142,7 +142,7 @@ describe.concurrent("a Redis that is down", () => {
       yield* untilWaiting(a.dlock, "k", 1)
       yield* Effect.promise(() => server.restart())
       const [next, took] = yield* timed(Fiber.join(waiter))
-      atMost("restarted empty: waiter served", took, reconnect + options.ttl / 3)
+      atMost("restarted empty: waiter served after the grace", took, reconnect + options.ttl / 3 + options.ttl)
       assert.isAbove(next.fencingToken, held.fencingToken)
       const lost = yield* Effect.flip(held.lost)
       assert.strictEqual(lost.reason, "Superseded")

@@ -6,7 +6,6 @@ import { once } from "node:events"
 import * as net from "node:net"
 import type { Logged } from "../../support/faults.js"
 import { proxyTo, redis, redisWith, serve, serveCold, serveLogged, test } from "../../support/faults.js"
-import type { Proxy } from "../../support/proxy.js"
 import type { RedisServer } from "../../support/redisServer.js"
 import { freePort } from "../../support/redisServer.js"
 import { until } from "../../support/until.js"
@@ -119,10 +118,10 @@ describe("a Redis that does not answer", () => {
       Effect.gen(function*() {
         const proxies = yield* Effect.forEach([redis, redis, redis], Effect.flatMap(proxyTo))
         for (const proxy of proxies) proxy.stall()
-        const [{ port, url }, ...others] = proxies as [Proxy, ...Array<Proxy>]
+        const { port, url } = proxies[0]!
         const where = kind === "cluster"
           ? { cluster: { nodes: [{ host: "127.0.0.1", port }] } }
-          : { quorum: others.map(({ url }) => url) }
+          : { quorum: proxies.map(({ url }) => url) }
         const { dlock } = yield* serveCold(url, { ...where, commandTimeout: 1_000 })
         const call = yield* Effect.forkScoped(Effect.flip(dlock.withLock(Effect.void, "k")))
         yield* Effect.sleep(50)

@@ -1,5 +1,6 @@
 /** The default grace (R42, restart grace) after failovers, and on servers where there must be none. */
 import { assert, describe } from "@effect/vitest"
+import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import { slotOf } from "../../../src/internal/redis/driver/slots.js"
 import type { Command } from "../../support/commandProxy.js"
@@ -8,7 +9,7 @@ import { proxyTo, redis, serve, serveCold, test } from "../../support/faults.js"
 import type { RedisServer } from "../../support/redisServer.js"
 import { until, waitFor } from "../../support/until.js"
 import { runCli } from "../cli/support.js"
-import { assertNoGrace, assertNoSecondHolder, longGrace, options, use } from "../faults/secondHolder.js"
+import { assertNoGrace, assertNoSecondHolder, longGrace, onceUp, options, use } from "../faults/secondHolder.js"
 import { ask, clustered, moveSlots, oneEndpoint, replicated, watched } from "./topologies.js"
 
 const addressOf = ({ port }: { readonly port: number }) => ({ host: "127.0.0.1", port })
@@ -158,15 +159,29 @@ describe.concurrent("a server that cannot be watched", () => {
   }
 })
 
-test("G117, R42: `dlock inspect` shows a grace, and does not call the lock free", () =>
+test("G117, R42: `dlock inspect` shows the grace of the application, and does not call the lock free", () =>
   Effect.gen(function*() {
     const server = yield* redis
     const inspect = Effect.promise(() => runCli(server.url, ["inspect", "k"]))
-    yield* Effect.scoped(Effect.flatMap(serve(server.url), ({ dlock }) => use(dlock)))
+    yield* Effect.scoped(Effect.flatMap(serve(server.url, longGrace), ({ dlock }) => use(dlock)))
     assert.strictEqual((yield* inspect).stdout, `lock "k": free, 0 waiting\n`)
     yield* Effect.promise(() => server.restart({ keepData: true }))
     assert.match(
       (yield* inspect).stdout,
-      /^lock "k": no holder, 0 waiting\n {2}Redis grants no new locks for another .+ \(grace period\)\n$/
+      /^lock "k": no holder, 0 waiting\n {2}Redis grants no new locks for another [123]\d[.s].* \(grace period\)\n$/
     )
+  }))
+
+test("G117, R42: `dlock release` hands no key to a waiter during the grace of the application", () =>
+  Effect.gen(function*() {
+    const server = yield* redis
+    const { dlock } = yield* serve(server.url, longGrace)
+    yield* use(dlock)
+    yield* Effect.promise(() => server.restart())
+    yield* Effect.forkScoped(onceUp(dlock.withLock(Effect.never, "k")))
+    // The command's own `ttl` is a second.
+    const grace = Effect.map(dlock.inspect("k"), ({ grace }) => Duration.toMillis(grace ?? Infinity))
+    yield* until(() => Effect.runPromise(grace), (left) => left < longGrace.ttl - 2_000)
+    yield* Effect.promise(() => runCli(server.url, ["release", "k", "--force"]))
+    assert.deepInclude(yield* dlock.inspect("k"), { holders: [], waiting: 1 })
   }))

@@ -104,8 +104,8 @@ describe("an endpoint that moves to another primary", () => {
       const clock = yield* steppedClock(library)
       clock.setAhead(5_000)
       const { endpoint, failOver, replica } = yield* setup({ env: clock.env })
-      const { dlock } = yield* serve(endpoint.url)
-      const held = yield* dlock.once("k", { ttl: 4_500 })
+      const { dlock } = yield* serve(endpoint.url, { graceAfterRestart: 0 })
+      const held = yield* mayBeLost(dlock.once("k", { ttl: 4_500 }))
       yield* until(() => allKeys(replica.url, "*{k}*"), (keys) => keys.length > 0)
       const lost = yield* Effect.forkChild(Effect.flip(held.lost))
       yield* failOver

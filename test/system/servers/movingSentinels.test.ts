@@ -53,7 +53,10 @@ const connect = (seeds: Sentinels, Client?: typeof Redis, more?: { readonly fail
     const client = Client && new Client(options).on("error", () => {})
     yield* Effect.addFinalizer(() => Effect.sync(() => client?.disconnect()))
     const commands = client === undefined ? RedisLayer.layerSentinel(options) : RedisLayer.layerClient(client)
-    const layer = Dlock.layerOptions({ commandTimeout: 1_000 }).pipe(Layer.provide(PubSubLayer.layer))
+    // A grace would hide a request at the wrong server.
+    const layer = Dlock.layerOptions({ commandTimeout: 1_000, graceAfterRestart: 0 }).pipe(
+      Layer.provide(PubSubLayer.layer)
+    )
     const dlock = Context.get(yield* Layer.build(Layer.provide(layer, commands)), Dlock.Dlock)
     const attempt = () =>
       Effect.runPromise(dlock.withLockIfAvailable(Effect.void, "k"))

@@ -110,7 +110,8 @@ describe.each([[5, Redis5 as unknown as typeof Redis], [6, Redis]])("a lent clie
       const proxy = yield* proxyTo(yield* redis)
       const layer = RedisLayer.layerClient(yield* open({ port: proxy.port }))
       const { isFree, subscribed } = yield* start(layer, PubSubLayer.layer, 1_500)
-      yield* subscribed
+      // A first lock sends a poll ahead, whose timeout would end the connection before that of the call.
+      yield* Effect.andThen(subscribed, isFree("first"))
       proxy.refuse()
       proxy.stall()
       assert.deepInclude(yield* Effect.flip(isFree("k")), { reason: "Timeout" })

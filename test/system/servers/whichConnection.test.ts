@@ -29,7 +29,10 @@ const holdAt = (url: string) => Effect.flatMap(serve(url, { ttl: 60_000 }), ({ d
 
 const start = (commands: Layer.Layer<RedisLayer.Redis, unknown>) =>
   Effect.gen(function*() {
-    const layer = Dlock.layerOptions({ commandTimeout: 1_000 }).pipe(Layer.provide(PubSubLayer.layer))
+    // A grace would hide a request at the wrong server.
+    const layer = Dlock.layerOptions({ commandTimeout: 1_000, graceAfterRestart: 0 }).pipe(
+      Layer.provide(PubSubLayer.layer)
+    )
     const dlock = Context.get(yield* Layer.build(Layer.provide(layer, commands)), Dlock.Dlock)
     const attempt = () =>
       Effect.runPromise(dlock.withLockIfAvailable(Effect.void, "k"))

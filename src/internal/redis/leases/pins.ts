@@ -17,6 +17,8 @@ interface Options {
   readonly warn: (evictsBy: string) => void
 }
 
+const isVolatile = (policy: string | undefined): boolean => policy?.startsWith("volatile-") === true
+
 export class Pins {
   /** Whether scripts pin. Until the server has refused, they try. */
   isOn = false
@@ -32,7 +34,7 @@ export class Pins {
   /** Call it when the server of a new socket has identified itself. */
   onServer(evictsBy: string | undefined): void {
     this.evictsBy = evictsBy
-    this.isOn = this.#needsCheck = this.options.isPossible && evictsBy?.startsWith("volatile-") === true
+    this.isOn = this.#needsCheck = this.options.isPossible && isVolatile(evictsBy)
     if (this.isOn) this.#check()
     else if (evictsBy !== undefined) this.options.warn(evictsBy)
   }
@@ -45,7 +47,10 @@ export class Pins {
         this.#check()
         return store.acquire(request)
       },
-      servers: Effect.map(store.servers, (all) => this.isOn ? all.map((one) => ({ ...one, evictsBy: undefined })) : all)
+      servers: Effect.map(
+        store.servers,
+        (all) => all.map((one) => this.isOn && isVolatile(one.evictsBy) ? { ...one, evictsBy: undefined } : one)
+      )
     }
   }
 

@@ -62,6 +62,7 @@ export class Watch {
   /** Whether `refusal` concerns only the polls. A server that refuses all scripts for a while must keep its grace. */
   #refusesOnlyPolls = false
   #logged = unknown
+  #notedMillis = 0
 
   constructor(readonly grace: Grace, private readonly options: Options) {
     grace.watches.add(this)
@@ -84,19 +85,25 @@ export class Watch {
       (isSkipped || this.#hasShards || this.#refusesOnlyPolls || !this.options.isIdentified())
   }
 
+  /** A process that takes no locks, such as `dlock release`, has no `ttl` to go by, but can still cause a grant. */
+  get #millis(): number {
+    const { appliesTo, millis } = this.grace
+    return appliesTo === "Replacing" && this.#usedAt === -Infinity && this.#notedMillis || millis
+  }
+
   /** Negative once the grace is over. An unknown server may have all of it left. */
   graceLeft(): number {
     const { grace } = this
     if (this.#isExempt) return 0
-    if (!this.isKnown) return grace.millis
+    if (!this.isKnown) return this.#millis
     const since = grace.appliesTo === "Replacing" ? this.#replacedAt : this.#watchedSince
-    return since === -Infinity ? 0 : grace.millis - Math.floor(grace.now() - since)
+    return since === -Infinity ? 0 : this.#millis - Math.floor(grace.now() - since)
   }
 
   /** Tells a script how much of the grace is over, in the form that grace.lua reads. */
   addTo(keys: Array<string>, args: Array<string | number>): void {
     if (this.#isExempt) return
-    const { grace: { appliesTo, millis }, server: { createdAt, former, history, run } } = this
+    const [{ appliesTo }, { createdAt, former, history, run }, millis] = [this.grace, this.server, this.#millis]
     if (appliesTo === "Emptied") keys.push(defined(this.options.noteKey(), "a server of a quorum has a note"))
     const over = millis - this.graceLeft()
     args.push(`grace ${millis} ${over} ${run} ${former} ${history} ${appliesTo === "Emptied" ? createdAt : ""}`)
@@ -205,11 +212,14 @@ export class Watch {
       known: { ...this.server, ...times, mayMove: this.options.hasSlotOf !== undefined },
       losesWithData: appliesTo === "Emptied",
       expires: appliesTo === "Replacing",
-      isReadOnly: appliesTo === "Replacing" && this.#usedAt === -Infinity
+      isReadOnly: appliesTo === "Replacing" && this.#usedAt === -Infinity,
+      graceMillis: this.grace.millis
     }
   }
 
-  #learn({ createdAt, former, history, node, replacedAt, replacedMillis, run, watchedMillis }: Lua.Age): void {
+  #learn(age: Lua.Age): void {
+    const { createdAt, former, history, node, replacedAt, replacedMillis, run, watchedMillis } = age
+    this.#notedMillis = age.graceMillis
     const { grace, server } = this
     const now = this.#polledAt = grace.now()
     const isSame = run === server.run && former === server.former &&
