@@ -32,7 +32,7 @@ it.for([["3s", "750ms"], ["5m", "1s"]] as const)("With --ttl %s, replicas have %
 it.for([["20s", 20_000], ["1h", 30_000]] as const)(
   "With a grace of %s, the default ttl is %i ms",
   async ([grace, ttl]) => {
-    const args = ["run", grace, "--grace-after-restart", grace, "--wait", "0", "--", "true"]
+    const args = ["run", grace, "--grace-after-restart", grace, "--wait", "100ms", "--", "true"]
     const { seen } = await watchCommands(server.url, () => runCli(server.url, args))
     assert.include(seen.flatMap(({ args, source }) => source === "lua" ? [] : args), String(ttl))
   }

@@ -18,9 +18,16 @@ const tryRun = (key: string, flags: ReadonlyArray<string>, env: Readonly<Record<
 describe("dlock run", () => {
   it("`dlock run` does not acquire a lock during the grace after a restart of Redis", async () => {
     await server.restart()
-    const byVariable = await tryRun("restart", [], { DLOCK_GRACE_AFTER_RESTART: "1h" })
-    assert.deepStrictEqual([byVariable.code, byVariable.stdout], [75, ""])
-    assert.strictEqual((await tryRun("restart", ["--grace-after-restart", "1h"])).code, 75)
+    const run = ["run", "restart", "--wait", "100ms"]
+    const byVariable = await runCli(server.url, [...run, "--", "echo", "ran"], {
+      env: { DLOCK_GRACE_AFTER_RESTART: "1h" }
+    })
+    assert.deepStrictEqual([byVariable.code, byVariable.stdout], [69, ""])
+    assert.include(byVariable.stderr, "grants no new locks")
+    assert.strictEqual(
+      (await runCli(server.url, [...run, "--grace-after-restart", "1h", "--", "echo", "ran"])).code,
+      69
+    )
     const flagWins = await tryRun("restart", ["--grace-after-restart", "0"], { DLOCK_GRACE_AFTER_RESTART: "1h" })
     assert.deepStrictEqual(flagWins, { code: 0, stdout: "ran\n", stderr: "" })
   })

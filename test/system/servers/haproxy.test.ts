@@ -6,12 +6,13 @@ import { clientOf, serve, test } from "../../support/faults.js"
 import { needsRedis7 } from "../../support/needs.js"
 import type { RedisServer } from "../../support/redisServer.js"
 import { until } from "../../support/until.js"
+import { mayBeLost } from "../faults/mayBeLost.js"
 import { haproxyFor } from "./haproxy.js"
 import type { Watched } from "./topologies.js"
 import { ask, watched } from "./topologies.js"
 
 /** So that no lease ends, and no command times out, only because the machine is busy. */
-const patient = { ttl: 120_000, commandTimeout: 20_000 }
+const patient = { ttl: 120_000, commandTimeout: 20_000, graceAfterRestart: 0 }
 
 const untilReplicas = (server: RedisServer, count: number) =>
   Effect.flatMap(
@@ -67,7 +68,7 @@ describe("a planned failover of Sentinel", () => {
       const heir = yield* failOver(world)
       yield* proxy.untilLeadsTo(heir)
 
-      const first = yield* early.proxied.dlock.once("proxied")
+      const first = yield* mayBeLost(early.proxied.dlock.once("proxied"))
       const late = yield* serve(proxy.url, confirming)
       const second = yield* late.dlock.once("proxied")
       // Each holder's server renews its lease.
@@ -92,7 +93,7 @@ describe("a planned failover of Sentinel", () => {
       const { proxy, sentinelsUrl, world } = yield* setup(["--min-replicas-to-write", "1"])
       const [proxied, direct] = [yield* serve(proxy.url, patient), yield* serve(sentinelsUrl, patient)]
       // This lease is shorter than the time for which the old primary refuses to renew it.
-      const doomed = yield* proxied.dlock.once("proxied", { ttl: 4_000 })
+      const doomed = yield* mayBeLost(proxied.dlock.once("proxied", { ttl: 4_000 }))
       const held = yield* direct.dlock.once("direct")
       const heir = yield* failOver(world)
 

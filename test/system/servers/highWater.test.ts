@@ -55,7 +55,8 @@ test("R65: Each slot of a cluster has a mark, which moves with it", () =>
       assert.isBelow(yield* lifetimeOf(from, recordOf(key)), minute)
       const last = yield* stepBack(from, recordOf(key), markBeside(key))
       yield* moveSlots(from, to, [slotOf(key)])
-      assert.strictEqual(yield* dlock.withLock(tokenOf, key), last + 1)
+      // A request that has not recognized the new server is repeated, which can use up a token.
+      assert.closeTo(yield* dlock.withLock(tokenOf, key), last + 1.5, 0.5)
     }
   }))
 
@@ -90,14 +91,15 @@ test("R65: The mark is under the key prefix of a client", () =>
     yield* Effect.promise(() => locks.withLock("a", () => Promise.resolve()).finally(() => locks.close()))
     assert.sameMembers(yield* ask(server, (client) => client.keys("*")), [
       `app:${recordOf("a")}`,
-      "app:dlock:highwater"
+      "app:dlock:highwater",
+      "app:dlock:server"
     ])
   }))
 
 const obstacles: Record<string, readonly [string, ...Array<string>]> = {
   "a narrow ACL": ["ACL", "SETUSER", "app", "resetkeys", "~dlock:lock:*"],
   "a server that does not identify itself": ["ACL", "SETUSER", "app", "-info"],
-  "eviction by the nearest expiry": ["CONFIG", "SET", "maxmemory-policy", "volatile-ttl"],
+  "eviction by the nearest expiry, and no pins": ["CONFIG", "SET", "maxmemory-policy", "volatile-ttl"],
   "another program's string in place of the mark": ["SET", "dlock:highwater", "theirs"],
   "another program's hash in place of the mark": ["HSET", "dlock:highwater", "name", "theirs"]
 }
@@ -108,7 +110,7 @@ for (const [what, command] of Object.entries(obstacles)) {
       const server = yield* redis
       const dumpMark = ask(server, (client) => client.dump("dlock:highwater"))
       yield* ask(server, async (client) => {
-        await client.call("ACL", "SETUSER", "app", "on", ">pass", "~*", "&*", "+@all")
+        await client.call("ACL", "SETUSER", "app", "on", ">pass", "~*", "&*", "+@all", "-persist")
         await client.config("SET", "maxmemory", "1gb")
         await client.call(...command)
       })

@@ -8,7 +8,12 @@ import { ask, clustered } from "./topologies.js"
 
 /** No call times out during a test, so only silence can reveal the host. */
 const connectTo = ({ port }: RedisServer) =>
-  serveCold("", { cluster: { nodes: [{ host: "127.0.0.1", port }] }, ttl: 20_000, commandTimeout: 15_000 })
+  serveCold("", {
+    cluster: { nodes: [{ host: "127.0.0.1", port }] },
+    ttl: 20_000,
+    commandTimeout: 15_000,
+    graceAfterRestart: 0
+  })
 
 const vanish = (server: RedisServer) =>
   Effect.acquireRelease(Effect.sync(server.freeze), () => Effect.sync(server.thaw))
