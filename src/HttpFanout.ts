@@ -8,11 +8,11 @@
  * `GET` and `HEAD` requests share a response if they have the same method, URL and headers. All headers count, except
  * {@link harmlessHeaders} and those in the option `ignore`. So two users, two tenants and two languages never share,
  * and two callers with the same token do. The option `vary` lists the headers that count instead. The
- * `FetchHttpClient.RequestInit` of a caller counts too. These requests are never shared:
+ * `FetchHttpClient.RequestInit` counts too. These requests are never shared:
  *
  * - with a body, with `Range`, `Upgrade` or `Cache-Control: no-store`;
- * - with a user in the URL, `credentials: "include"`, or an object in `RequestInit`, such as a `signal`, unless there
- *   is a `key`;
+ * - with a user in the URL, `credentials: "include"`, your own `Fetch`, or an object in `RequestInit`, such as a
+ *   `signal`, unless there is a `key`;
  * - with a parameter that is `Redacted` or named in Effect's `UrlParams.CurrentRedactedNames`, unless there is a `key`.
  *
  * Redis stores the response unchanged, and for a client also the URL with its query, which traces show too. Of the
@@ -27,7 +27,7 @@
  * - a 304 or a 412, if the other caller has different conditions;
  * - bodies over `maxBodyBytes`, and streams: `text/event-stream`, and bodies that do not end within `maxBodyTime`.
  *
- * New callers keep a request that hangs alive, unless the layer has `fanout.maxRun`. After that time the request is
+ * After the layer's `fanout.maxRun`, a request is
  * cancelled, even a long poll, and its callers send their own, or fail under `onBackendError: "fail"`. A response that
  * its caller already has, such as a stream, is not cut off.
  *
@@ -43,6 +43,7 @@ import type * as HttpClientError from "effect/http/HttpClientError"
 import type * as HttpClientRequest from "effect/http/HttpClientRequest"
 import type * as HttpServerRequest from "effect/http/HttpServerRequest"
 import type * as HttpServerResponse from "effect/http/HttpServerResponse"
+import type * as Layer from "effect/Layer"
 import type * as Option from "effect/Option"
 import type { BackendError, FanoutError } from "./DlockError.js"
 import type { Dlock } from "./internal/api/tag.js"
@@ -125,7 +126,7 @@ export interface Options<Request> {
 
 /**
  * The request headers that are ignored when requests are compared: connection headers, tracing headers,
- * `User-Agent` and `Accept-Encoding`.
+ * and `Accept-Encoding`.
  *
  * A `Content-Length` of 0 does not count either. A response that names one of them in `Vary`, or is encoded, is shared
  * only by requests with the same value.
@@ -146,6 +147,31 @@ export interface RunOptions<Request> extends Options<Request> {
 }
 
 /**
+ * Replaces `FetchHttpClient.layer` with a client that shares responses, as {@link client} describes. It compares
+ * requests with all that you add on top, such as cookies.
+ *
+ * @example
+ * ```ts
+ * import { Layer } from "effect"
+ * import { Dlock } from "effect-dlock"
+ * import * as HttpFanout from "effect-dlock/HttpFanout"
+ *
+ * export const HttpClientLive = HttpFanout.layer({ keep: "1 minute" }).pipe(
+ *   Layer.provide(Dlock.layerRedis({ url: "redis://localhost:6379" }))
+ * )
+ * ```
+ *
+ * @since 4.20.0
+ * @category Layers
+ */
+export const layer: (
+  options?: RunOptions<HttpClientRequest.HttpClientRequest>
+) => Layer.Layer<HttpClient.HttpClient, never, Dlock> = internal.layer
+
+/** Only clients with the same `identity` share responses. With `key`, that alone decides. */
+type Identified = { readonly identity: string } | { readonly key: object }
+
+/**
  * Returns a client that shares responses. Of all identical requests in all processes, only one at a time reaches the
  * upstream.
  *
@@ -162,32 +188,10 @@ export interface RunOptions<Request> extends Options<Request> {
  * **Interruption**: a caller that is interrupted or times out does not affect the others. The request is interrupted
  * when no caller is left, or after the layer's `fanout.maxRun`. A timeout around the call does not replace that limit.
  *
- * **Gotchas**: `client` does not see what the layer of the client adds, such as its own `FetchHttpClient.RequestInit`
- * or `Fetch`. If that identifies the user, put the user into `key`. A response that turns out to be a stream after a
+ * **Gotchas**: it cannot see the cookies, tokens or certificates that the wrapped client adds, so `identity` must say
+ * whose they are. If they differ between calls, use {@link layer}. A response that turns out to be a stream after a
  * part was read keeps its connection until it is read or its scope closes. The `url` of a shared response is the
  * request's, even after `fetch` followed a redirect.
- *
- * @example
- * ```ts
- * import { Effect, Layer } from "effect"
- * import { FetchHttpClient, HttpClient } from "effect/http"
- * import { Dlock } from "effect-dlock"
- * import * as HttpFanout from "effect-dlock/HttpFanout"
- *
- * const HttpClientLive = Layer.effect(
- *   HttpClient.HttpClient,
- *   Effect.flatMap(HttpClient.HttpClient, HttpFanout.client({ keep: "1 minute" }))
- * ).pipe(
- *   Layer.provide(FetchHttpClient.layer),
- *   Layer.provide(Dlock.layerRedis({ url: "redis://localhost:6379", fanout: { maxRun: "10 seconds" } }))
- * )
- *
- * export const rates = HttpClient.get("https://rates.example/today").pipe(
- *   Effect.flatMap((response) => response.json),
- *   Effect.timeout("2 seconds"),
- *   Effect.provide(HttpClientLive)
- * )
- * ```
  *
  * @see {@link middleware} for the routes of a server
  *
@@ -196,10 +200,13 @@ export interface RunOptions<Request> extends Options<Request> {
  * @function
  */
 export const client: {
-  (options?: RunOptions<HttpClientRequest.HttpClientRequest>): <E extends HttpClientError.HttpClientError, R>(
+  (options: RunOptions<HttpClientRequest.HttpClientRequest> & Identified): <
+    E extends HttpClientError.HttpClientError,
+    R
+  >(
     self: HttpClient.HttpClient.With<E, R>
   ) => Effect.Effect<HttpClient.HttpClient.With<HttpClientError.HttpClientError, R>, never, Dlock>
-  (options: Options<HttpClientRequest.HttpClientRequest>): <E extends HttpClientError.HttpClientError, R>(
+  (options: Options<HttpClientRequest.HttpClientRequest> & Identified): <E extends HttpClientError.HttpClientError, R>(
     self: HttpClient.HttpClient.With<E, R>
   ) => Effect.Effect<
     HttpClient.HttpClient.With<HttpClientError.HttpClientError | BackendError | FanoutError, R>,
@@ -226,10 +233,10 @@ export const client: {
  * What a route hides from the access log and the span stays hidden for all requests that share its response. A request
  * that is cancelled while it waits never reaches its route, so its path is logged as `/REDACTED`.
  *
- * Behind a proxy that adds the address of the client (`X-Forwarded-For`), nothing is shared until you put that header
+ * Clients with different addresses share nothing, with or without a proxy, until you put `X-Forwarded-For`
  * into `ignore`, or set `vary`. Let `X-Forwarded-Host`, `-Port` and `-Proto` count, because they tell sites apart.
  *
- * **Gotchas**: if a handler uses more than the URL and the headers, such as the address of the client, put it into
+ * **Gotchas**: if a handler uses more than the URL and the headers, such as a client certificate, put it into
  * `key`. As the middleware of `HttpServer.serve` it sees only responses, so clients see a failure, but its cause is
  * not logged. Apply it to the app if you need the log.
  *

@@ -129,7 +129,7 @@ const counts = { asked: 0, ran: 0 }
 const http = Effect.gen(function*() {
   Object.assign(counts, { asked: 0, ran: 0 })
   const server = yield* upstream
-  const client = yield* Effect.flatMap(HttpClient.HttpClient, HttpFanout.client())
+  const client = yield* Effect.flatMap(HttpClient.HttpClient, HttpFanout.client({ identity: "test" }))
   const ask = Effect.flatMap(client.get(`http://127.0.0.1:${server.address().port}/`), (response) => response.text)
   assert.deepEqual([...yield* both(ask), counts.asked], ["answer", "answer", 1])
 

@@ -18,9 +18,15 @@ export interface Definition extends Plan {
 }
 
 /** The key must be valid. */
-export const define = (key: string, expression: string, options: CronOptions = {}): Definition => {
-  Options.checkObject(options, `{ maxRun: "1 hour" }`)
-  const { lockDelay, maxDelay = "1 hour", maxRun, metadata, recover = false, timeZone = "UTC", ttl } = options
+export const define = (key: string, expression: string, options: Partial<CronOptions> = {}): Definition => {
+  Options.checkObject(options, "{ maxRun, recover }")
+  const { lockDelay, maxDelay = "1 hour", maxRun, metadata, recover, timeZone = "UTC", ttl } = options
+  // Any default would be wrong for many jobs: it would end a slow run or spare a hung one, and lose a run or repeat it.
+  if (maxRun === undefined) throw Options.invalid("maxRun", "the longest time that a run may take, or Infinity", maxRun)
+  if (recover === undefined) {
+    const choice = "true if the job can safely run twice, even at once, or false to lose a run that a deploy cuts short"
+    throw Options.invalid("recover", choice, recover)
+  }
   const lockOptions = { ttl, lockDelay, metadata, awaitRelease: true }
   Options.decode(lockOptions, { ttlMillis: Infinity, delayMillis: 0 })
   return {
@@ -34,9 +40,12 @@ export const define = (key: string, expression: string, options: CronOptions = {
   }
 }
 
+/** The runtime accepts these, but `EST` has no daylight saving, `BST` is Bangladesh, and `CST` is not China. */
+const misleadingZones = /^(?:[abceimns]st|a[cr]t|ect)$/i
+
 const zoneOf = (name: unknown): DateTime.TimeZone =>
   Option.getOrThrowWith(
-    typeof name === "string" ? DateTime.zoneFromString(name) : Option.none(),
+    typeof name === "string" && !misleadingZones.test(name) ? DateTime.zoneFromString(name) : Option.none(),
     () => Options.invalid("timeZone", `the name of a time zone, such as "Europe/Berlin"`, name)
   )
 

@@ -51,12 +51,6 @@ export const logSkipped = (key: string, pending: number, { state, tick }: CronRe
     : Effect.void
 }
 
-export const logUnstored = (key: string, tick: number, { schedule }: CronRecord): Effect.Effect<void> =>
-  logWarning(
-    `A cron job does not catch up after a change of schedule: ${about(key, tick)}. Redis still has ` +
-      `${quoted([schedule])}. Keep a process running at one tick, or rename the key`
-  )
-
 export const logRepeat = (key: string, { attempt, tick }: CronRecord): Effect.Effect<void> =>
   logWarning(`A cron job starts again: ${about(key, tick)}, attempt ${attempt}`)
 

@@ -15,7 +15,7 @@ export const startCron = <A, E, R>(
   key: string,
   expression: string,
   job: Lock.Body<CronContext, A, E, R>,
-  options: CronOptions | undefined
+  options: CronOptions
 ): Effect.Effect<void, InvalidKeyError, R | Scope.Scope> =>
   Effect.gen(function*() {
     const definition = define(yield* Effect.fromResult(Key.validate(key)), expression, options)

@@ -9,5 +9,7 @@ declare const Deno: undefined | {
 const mayReadHostname = (): boolean =>
   typeof Deno === "undefined" || Deno.permissions.querySync?.({ name: "sys", kind: "hostname" }).state === "granted"
 
+export const hostName = (): string => mayReadHostname() ? hostname() : processName()
+
 /** The host name, if the runtime reveals it, and the process id. */
 export const processName = (): string => `${mayReadHostname() ? `${hostname()} ` : ""}pid ${process.pid}`

@@ -29,10 +29,7 @@ export const awaitOutcome = (flights: Flights, caller: Caller, alone = false, st
   })
 
 export const leaveFlight = (flights: Flights, flight: Flight, caller: Caller): void => {
-  if (flights.open.get(flight.key) === flight && flight.callers.has(caller)) {
-    flights.hungJobs.onGiveUp(flight, caller)
-    caller.onLeave?.()
-  }
+  if (flights.open.get(flight.key) === flight && flight.callers.has(caller)) caller.onLeave?.()
   flights.detach(flight, caller)
 }
 

@@ -17,6 +17,8 @@ import type { CallerTerms } from "./caller.js"
 import type { Delivery } from "./flight.js"
 import { countShared } from "./flight.js"
 import type { Flights } from "./flightEngine.js"
+import type { Known } from "./knownOutcomes.js"
+import { KnownOutcomes } from "./knownOutcomes.js"
 import { RefusedRevalidations } from "./refusedRevalidations.js"
 
 export interface Reader {
@@ -45,6 +47,7 @@ export class CacheReads {
   /** An id has at most four, one for each combination of `acceptsFailure` and `waitsForConnection`. */
   private readonly byId = new Map<string, ReadonlyArray<Reads>>()
   private readonly refusals: RefusedRevalidations
+  private readonly known = new KnownOutcomes()
 
   constructor(private readonly flights: Flights) {
     this.refusals = new RefusedRevalidations(flights)
@@ -113,11 +116,13 @@ export class CacheReads {
 
   private send(sent: Read): void {
     const { closed, fork, store } = this.flights
-    const request = requestOf(sent)
+    const request = requestOf(sent, this.known)
+    // Other reads can displace it before the answer comes.
+    const known = this.known.get(request.id)
     const reads: Reads = { request, sentAt: this.flights.now(), sent, next: new Map() }
     const onExit = (exit: Exit.Exit<CacheAnswer, BackendError>): void => {
       this.drop(reads)
-      if (Exit.isSuccess(exit)) this.onAnswer(reads, exit.value)
+      if (Exit.isSuccess(exit)) this.onAnswer(reads, exit.value, known)
       else this.onFailure(reads, exit.cause)
       // The garbage collector finds an ended read late, and would move its callers and values to the old generation.
       sent.clear()
@@ -127,8 +132,12 @@ export class CacheReads {
     else fork(Effect.ignore(Effect.onExit(store.readCached(request), (exit) => Effect.sync(() => onExit(exit)))))
   }
 
-  private onAnswer(reads: Reads, answer: CacheAnswer): void {
+  private onAnswer(reads: Reads, reply: CacheAnswer, known: Known | undefined): void {
     const { next, request, sent } = reads
+    const isKnown = reply._tag !== "Gone" && known !== undefined && reply.run === known.run
+    const answer = isKnown ? { ...reply, payload: known.payload } : reply
+    const outcome = isKnown ? known : toKnown(reply)
+    this.known.onRead(request.id, outcome)
     const isMiss = (reader: Reader) =>
       answer._tag === "Gone" ? maxAgeOf(reader) <= request.maxAgeMillis : hitOf(answer, reader) === undefined
     // An outdated miss does no harm, because a join finds a fresh outcome too.
@@ -138,7 +147,7 @@ export class CacheReads {
     if (answer._tag !== "Gone") {
       count(answer.payload, [...sent.keys()].filter(({ terms }) => servedAs(answer, terms) === "cached"))
     }
-    for (const [reader, resume] of sent) resume(Effect.succeed(hitOf(answer, reader)))
+    for (const [reader, resume] of sent) resume(Effect.succeed(hitOf(answer, reader, outcome)))
     for (const [, resume] of missed) resume(miss)
   }
 
@@ -181,18 +190,24 @@ const staleAfter = (reader: Reader): number => lacksStale(reader) ? Infinity : r
  * Asks with the durations of the reader for which an outcome turns stale first. While it is fresh for that one, nobody
  * is served stale. Once it is too old for that one, that reader runs the job, so the others need no revalidation.
  */
-const requestOf = (read: Read): CacheRequest => {
+const requestOf = (read: Read, known: KnownOutcomes): CacheRequest => {
   const readers = [...read.keys()]
   const maxAgeMillis = readers.reduce((oldest, reader) => Math.max(oldest, maxAgeOf(reader)), 0)
   const { id, terms } = readers.reduce((first, other) => staleAfter(other) < staleAfter(first) ? other : first)
   const { acceptsFailure, keepMillis, runsAlone, staleMillis, ttlMillis } = terms
-  return { id, keepMillis, staleMillis, maxAgeMillis, acceptsFailure, ttlMillis, waitsForConnection: !runsAlone }
+  const [knownRun, waitsForConnection] = [known.get(id)?.run, !runsAlone]
+  return { id, keepMillis, staleMillis, maxAgeMillis, acceptsFailure, ttlMillis, waitsForConnection, knownRun }
 }
 
-const hitOf = (answer: CacheAnswer, { terms }: Reader): Delivery | undefined => {
+const toKnown = (answer: CacheAnswer): Known | undefined =>
+  answer._tag === "Gone" ? undefined : { run: answer.run, payload: answer.payload }
+
+/** An outcome holds on to its decoded value, so only readers that cannot change that value get the `known` one. */
+const hitOf = (answer: CacheAnswer, { terms }: Reader, known?: Known): Delivery | undefined => {
   if (answer._tag === "Gone") return undefined
   const served = servedAs(answer, terms)
-  return served && { _tag: "Delivery", outcome: answer, served, cachedRun: answer.run }
+  const outcome = terms.copiesResult && known || answer
+  return served && { _tag: "Delivery", outcome, served, cachedRun: answer.run }
 }
 
 const take = (read: Read, isTaken: (reader: Reader) => boolean): ReadonlyArray<[Reader, Resume]> => {

@@ -2,6 +2,8 @@
  * The form in which the errors of a shared job reach its callers: each name, message and code in the chain of causes,
  * and some fields, but no stack. A cached failure stays in Redis in this form.
  */
+import * as Edition from "#edition"
+import * as Data from "effect/Data"
 import * as Predicate from "effect/Predicate"
 import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
@@ -97,7 +99,7 @@ const encodeAcquisitionError = (error: Error): object | undefined =>
 /** The hidden field in which a flattened exception keeps the original. JSON leaves it out. */
 const original = Symbol.for("effect-dlock/original")
 
-/** The exception behind a failure that `flattenException` has made. Any other error is its own original. */
+/** What `flattenException` or `asError` has made a failure from. Any other error is its own original. */
 export const originalOf = (error: unknown): unknown => read(Object(error), original) ?? error
 
 /** Turns the exception of a promise job into a failure, which keeps its primitive fields and those of its causes. */
@@ -111,6 +113,8 @@ export const flattenException = (thrown: unknown): unknown => {
 /** A failure without a schema keeps all its own fields, because its type promises them. */
 export const flattenFailure = (error: unknown): unknown => {
   if (!isError(error)) return error
+  // The failure of an inner job is flat already, but the outer job may have added to it.
+  if (original in error) return { ...Object(error[original]), ...error }
   const { cause, message, name } = error
   // Libraries use symbols to recognize their own errors, so symbols are left out.
   const { stack: _, ...fields } = Object.fromEntries(Object.entries(encodeAcquisitionError(error) ?? error))
@@ -128,8 +132,25 @@ export const withFlatCause = (error: unknown): unknown => {
   return Object.create(Object.getPrototypeOf(error), { ...Object.getOwnPropertyDescriptors(error), cause })
 }
 
+/** A tagged error without its class, which this process may not know. It can be yielded, and encoded by its schema. */
+const asError = (json: unknown): unknown => {
+  const [tag, name, message] = ["_tag", "name", "message"].map((field) => readText(Object(json), field))
+  if (tag === undefined || name === undefined || message === undefined) return json
+  const error = Object.defineProperties(new Data.Error<object>(Object(json)), {
+    message: { enumerable: true },
+    [original]: { value: json }
+  })
+  // A class is known by its name, or by its tag if it has a field `name` of its own.
+  for (const marker of [name, tag].map(Edition.classMarker)) {
+    if (marker !== undefined) Object.defineProperty(error, marker, { value: marker })
+  }
+  return error
+}
+
 export const restoreFailure = (json: unknown): unknown => {
-  if (!Predicate.isTagged(json, "LockAcquisitionError") && !Predicate.isTagged(json, "MultiLockError")) return json
+  if (!Predicate.isTagged(json, "LockAcquisitionError") && !Predicate.isTagged(json, "MultiLockError")) {
+    return asError(json)
+  }
   const decoded = Schema.decodeUnknownResult(AcquisitionError)(json)
   if (Result.isFailure(decoded)) return json
   // The job may have added to the message.

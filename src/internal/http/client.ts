@@ -1,9 +1,12 @@
 /** The client's side: turns the response of a server into an outcome, and an outcome into a response. */
+import { servicesOf } from "#edition"
 import * as Edition from "#http-edition"
 import * as Cause from "effect/Cause"
+import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Cookies from "effect/http/Cookies"
+import * as FetchHttpClient from "effect/http/FetchHttpClient"
 import * as Headers from "effect/http/Headers"
 import type * as HttpClientError from "effect/http/HttpClientError"
 import type * as HttpClientRequest from "effect/http/HttpClientRequest"
@@ -11,6 +14,7 @@ import * as HttpClientResponse from "effect/http/HttpClientResponse"
 import * as Option from "effect/Option"
 import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
+import { hostName } from "../diagnostics/processName.js"
 import * as Body from "./body.js"
 import type { FlightId, RequestFacts } from "./request.js"
 import * as Outcome from "./storedResponse.js"
@@ -19,15 +23,19 @@ import { notShared, type ProducedOutcome } from "./unshared.js"
 type ClientRequest = HttpClientRequest.HttpClientRequest
 type ClientResponse = HttpClientResponse.HttpClientResponse
 
-/** `init` contains the options that the program passes to `fetch`. They also affect the response. */
+/** The `services` can contain options for `fetch`, and a replacement, which may add credentials. */
 export const factsOf = (
   request: ClientRequest,
   key: RequestFacts["key"],
-  init: Option.Option<globalThis.RequestInit>
+  identity: string,
+  services: Context.Context<never>
 ): Effect.Effect<RequestFacts> => {
+  const init = Context.getOption(services, FetchHttpClient.RequestInit)
+  const fetch = servicesOf(services).get(FetchHttpClient.Fetch.key) ?? globalThis.fetch
   const { headers: added, ...others } = Option.getOrElse(init, (): globalThis.RequestInit => ({}))
   const fetchOptions = Object.entries(others).filter(([, value]) => value !== undefined).sort()
   const url = Edition.urlOf(request)
+  const host = onThisHost.test(url?.hostname ?? "") ? hostName() : ""
   const hasUser = url !== undefined && url.username + url.password !== ""
   // The url that is sent does not contain these.
   if (url) url.hash = url.username = url.password = ""
@@ -39,14 +47,17 @@ export const factsOf = (
       // SAFETY: the value is a record or an iterable of pairs. `fromInput` reads both, as Effect's own fetch client
       // does.
       : Headers.merge(Headers.fromInput(added as Headers.Input), request.headers),
-    fetchOptions,
+    fetchOptions: [...fetchOptions, ["from", [identity, host]]],
     hasBody: request.body._tag !== "Empty",
-    isOpaque: hasSecret || hasUser ||
+    isOpaque: hasSecret || hasUser || fetch !== globalThis.fetch ||
       others.credentials === "include" ||
       fetchOptions.some(([, value]) => Object(value) === value),
     key
   }))
 }
+
+/** Loopback and link-local addresses, which lead to another server on each host. */
+const onThisHost = /^(?:(?:.*\.)?localhost\.?|(?:127|169\.254|0)(?:\.\d+)+|\[::1?\])$/
 
 /** The request as it is sent. Its headers include those that the program adds through `fetch`. */
 export type SentRequest = Pick<ClientRequest, "method" | "headers">

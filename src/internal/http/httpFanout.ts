@@ -10,6 +10,7 @@ import type * as HttpClientRequest from "effect/http/HttpClientRequest"
 import type * as HttpClientResponse from "effect/http/HttpClientResponse"
 import * as HttpServerRequest from "effect/http/HttpServerRequest"
 import type * as HttpServerResponse from "effect/http/HttpServerResponse"
+import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
 import * as Scope from "effect/Scope"
 import type * as Dlock from "../../Dlock.js"
@@ -21,6 +22,7 @@ import { lazy } from "../util/values.js"
 import type { Limits } from "./body.js"
 import * as Cache from "./cache.js"
 import * as Client from "./client.js"
+import { OwnWrites } from "./ownWrites.js"
 import * as Redaction from "./redaction.js"
 import * as Request from "./request.js"
 import * as Server from "./server.js"
@@ -115,8 +117,23 @@ const joinFlight = <A, E, R, Req>(
 
 // -------------------------------------------------------------------------------------------------------------- client
 
+const needsIdentity = "effect-dlock: `HttpFanout.client` cannot see the cookies, tokens or certificates that a " +
+  "client adds. Use `HttpFanout.layer`, or say whose they are with the option `identity`"
+
+/** Nothing lies between this client and `fetch`, so it sees each request as it is sent. */
+export const layer = (options?: HttpFanout.RunOptions<HttpClientRequest.HttpClientRequest>) =>
+  HttpClient.layerMergedContext(Effect.provide(
+    Effect.flatMap(HttpClient.HttpClient, (fetch) => {
+      const shared = client({ ...options, identity: "FetchHttpClient", onBackendError: "run" })(fetch)
+      // SAFETY: with `onBackendError: "run"` only the errors of a client come.
+      return shared as Effect.Effect<HttpClient.HttpClient, never, Tag>
+    }),
+    // One that is built elsewhere has the `RequestInit` and the `Fetch` of that place.
+    Layer.fresh(FetchHttpClient.layer)
+  ))
+
 export const client =
-  (options: HttpFanout.Options<HttpClientRequest.HttpClientRequest> = {}) =>
+  (options: HttpFanout.Options<HttpClientRequest.HttpClientRequest> & { readonly identity?: string } = {}) =>
   <E extends HttpClientError.HttpClientError, R>(
     self: HttpClient.HttpClient.With<E, R>
   ): Effect.Effect<
@@ -125,30 +142,34 @@ export const client =
     Tag
   > =>
     Effect.flatMap(Effect.zip(Tag, Edition.Internals.senderOf(self)), ([dlock, send]) => {
+      const { identity = "", key } = options
+      if (typeof identity !== "string" || identity === "" && key === undefined) throw new TypeError(needsIdentity)
       const settings = decode(options)
       const namespace = settings.keepMillis > 0 ? "http-client/3" : "http-client/2"
+      const ownWrites = new OwnWrites()
       return Effect.succeed(HttpClient.transform(self, (alone, request) => {
         const prepared = Effect.gen(function*() {
-          const init = yield* Effect.serviceOption(FetchHttpClient.RequestInit)
-          const facts = yield* Client.factsOf(request, settings.key?.(request), init)
+          const facts = yield* Client.factsOf(request, settings.key?.(request), identity, yield* Effect.context())
           const scope = Option.getOrUndefined(yield* Effect.serviceOption(Scope.Scope))
           return { facts, scope, shared: yield* shareUnlessNested(namespace, facts, settings.ignored) }
         })
         return Effect.flatMap(prepared, ({ facts, scope, shared }) => {
           const generationId = Request.generationIdOf(namespace, facts)
           if (Option.isNone(shared) || send === undefined) {
-            return settings.keepMillis > 0 && Request.isUnsafe(facts)
-              ? Client.executeUnsafe(alone, Cache.invalidate(dlock, settings, generationId))
-              : alone
+            const onWrite = settings.keepMillis > 0
+              ? Cache.invalidate(dlock, settings, generationId)
+              : ownWrites.add(facts)
+            return Request.isUnsafe(facts) ? Client.executeUnsafe(alone, onWrite) : alone
           }
           const logName = Request.logNameOf(namespace, facts)
           const sent = { method: request.method, headers: facts.headers }
+          const id = shared.value.id + ownWrites.markOf(facts)
           return joinFlight<
             HttpClientResponse.HttpClientResponse,
             HttpClientError.HttpClientError,
             R,
             HttpClientRequest.HttpClientRequest
-          >(dlock, settings, { id: shared.value.id, logName, generationId, headers: facts.headers, isOrigin: false }, {
+          >(dlock, settings, { id, logName, generationId, headers: facts.headers, isOrigin: false }, {
             produce: Client.produce(Edition.sendOutside(scope, send, request), sent, shared.value, settings.limits),
             replay: (outcome) => Client.replay(request, sent, outcome),
             alone,

@@ -1,11 +1,9 @@
 /** Decides which requests can share a response, and under which id. Nothing here reads a body. */
 import * as Edition from "#http-edition"
 import * as Effect from "effect/Effect"
-import * as Hex from "effect/encoding/Hex"
 import type * as Headers from "effect/http/Headers"
 import * as Option from "effect/Option"
-import * as Result from "effect/Result"
-import * as Key from "../port/key.js"
+import { createHash } from "node:crypto"
 
 /** What a client or a server knows about a request. */
 export interface RequestFacts {
@@ -50,7 +48,6 @@ export type Namespace = `http-${"client" | "server"}/${2 | 3}`
 /** Headers about the connection, the trace or the encoding, which never make a response specific to a user. */
 export const harmless: ReadonlyArray<string> = [
   "accept-encoding",
-  "user-agent",
   // These concern the connection.
   "connection",
   "keep-alive",
@@ -170,30 +167,18 @@ export const share = (
   ignored: Ignored
 ): Effect.Effect<Option.Option<FlightId>> => {
   const { isOpaque, key, method, url } = request
-  // A space in the url could make it look like another url with headers.
-  if (!isShareable(request) || url === undefined || /\s/.test(url)) return Effect.succeedNone
+  if (!isShareable(request) || url === undefined) return Effect.succeedNone
+  // Ids are visible in Redis and in traces. A url, a key and a header can be secrets, so an id has only their hashes.
   if (key !== undefined) {
+    const idOf = (hash: string): FlightId => ({ id: `${namespace}/key ${method} ${hash}`, isIgnoredHeader: undefined })
     const chosen = typeof key === "string" ? Option.some(key) : key
-    return Effect.transposeOption(
-      Option.map(
-        chosen,
-        (chosen) =>
-          Effect.map(
-            toId(`${namespace}/key ${method} ${JSON.stringify(chosen)}`),
-            (id) => ({ id, isIgnoredHeader: undefined })
-          )
-      )
-    )
+    return Effect.transposeOption(Option.map(chosen, (chosen) => Effect.map(sha256(chosen), idOf)))
   }
   if (isOpaque) return Effect.succeedNone
-  // Ids are visible in Redis and in traces. Headers can be secrets, so the id contains only their hash.
   const variant = variantOf(request, ignored)
-  const suffix = variant === undefined ? Effect.succeed("") : Effect.map(sha256(variant), (hash) => ` ${hash}`)
-  // A server always hashes the url: only the route knows whether it has a secret, and the router has not run yet.
-  const target = namespace.startsWith("http-server") ? sha256(url) : Effect.succeed(url)
-  const shared = Effect.zip(target, suffix).pipe(
-    Effect.flatMap(([target, suffix]) => toId(`${namespace} ${method} ${target}${suffix}`)),
-    Effect.map((id) => Option.some({ id, isIgnoredHeader: ignored.has }))
+  const shared = Effect.map(
+    Effect.forEach(variant === undefined ? [url] : [url, variant], sha256),
+    (hashes) => Option.some({ id: [namespace, method, ...hashes].join(" "), isIgnoredHeader: ignored.has })
   )
   return Effect.flatMap(
     hasUndeclaredHeader(request.headers, ignored),
@@ -217,14 +202,6 @@ export const valueOf = (headers: Readonly<Record<string, string>>, name: string)
   return value === undefined || isHarmless(name) ? Effect.succeed(value ?? null) : sha256(value)
 }
 
+/** Synchronous, because `TestClock` does not wait for a promise. */
 const sha256 = (text: string): Effect.Effect<string> =>
-  Effect.map(
-    Effect.promise(() => globalThis.crypto.subtle.digest("SHA-256", new TextEncoder().encode(JSON.stringify(text)))),
-    (hash) => `sha256:${Hex.encode(new Uint8Array(hash))}`
-  )
-
-/** Long ids are hashed. */
-const toId = (text: string): Effect.Effect<string> =>
-  Result.isSuccess(Key.validate(text))
-    ? Effect.succeed(text)
-    : Effect.map(sha256(text), (hash) => `${text.slice(0, text.indexOf(" "))} ${hash}`)
+  Effect.sync(() => `sha256:${createHash("sha256").update(JSON.stringify(text)).digest("hex")}`)

@@ -42,7 +42,9 @@ export const factsOf = (request: ServerRequest, key: RequestFacts["key"]): Effec
   const { method, originalUrl } = request
   const { host = "", ...others } = request.headers
   const isPath = originalUrl.startsWith("/")
-  const headers = isPath ? Headers.fromInput(others) : request.headers
+  // A handler can admit clients by their address, so that counts as it does behind a proxy.
+  const addresses = [others["x-forwarded-for"], Option.getOrUndefined(request.remoteAddress)].join()
+  const headers = Headers.fromInput({ ...isPath ? others : request.headers, "x-forwarded-for": addresses })
   return Effect.map(Edition.hasSecret(originalUrl), (hasSecret) => ({
     method,
     url: !isPath ? originalUrl : isHost(host) ? `//${host}${originalUrl}` : undefined,

@@ -8,9 +8,11 @@ const runs = new WeakMap<AbortSignal, Run>()
 
 function aborted(this: AbortSignal): boolean {
   const isAborted = (): boolean => Reflect.get(Object.getPrototypeOf(this), "aborted", this)
-  if (isAborted()) return true
-  runs.get(this)?.check?.()
-  return isAborted()
+  const run = runs.get(this)
+  if (!isAborted()) run?.check?.()
+  if (!isAborted()) return false
+  if (run !== undefined) run.hasSeenAbort = true
+  return true
 }
 
 function throwIfAborted(this: AbortSignal): void {

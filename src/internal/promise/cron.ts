@@ -1,5 +1,6 @@
 /** `cron` for promises: one call that lasts until the job's shutdown. */
 import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
 import type * as Layer from "effect/Layer"
 import * as Result from "effect/Result"
 import type { Instance } from "../../DlockPromise.js"
@@ -38,6 +39,8 @@ export const makeCron =
       running.set(run, () => attempt.stop("Stopped"))
       return Effect.flatMap(Effect.promise(() => runJob({ ...context, signal }, [], run)), (exit) => {
         running.delete(run)
+        // A job that has found its signal aborted may have returned with its work undone.
+        if (Exit.isSuccess(exit) && run.hasSeenAbort) return Effect.interrupt
         return Effect.catchIf(exit, ({ error }) => signal.aborted && isAbort(error, signal), () => Effect.interrupt)
       })
     }

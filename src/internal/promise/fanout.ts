@@ -12,11 +12,10 @@ import { flag, synchronous } from "../api/options.js"
 import * as Reentrancy from "../api/reentrancy.js"
 import { withDlock } from "../api/tag.js"
 import { Thrown } from "../diagnostics/foreignErrors.js"
+import { copyOf } from "../flight/copy.js"
 import { flattenException, originalOf } from "../flight/storedErrors.js"
 import type { Calls } from "./calls.js"
-import { copyOf } from "./copy.js"
 import { awaitJob, bindJob, Run } from "./jobs.js"
-import { pacedCopyOf } from "./pacedCopy.js"
 import { fromShared } from "./sharedErrors.js"
 
 export const fanout = <A>(
@@ -47,10 +46,7 @@ export const fanout = <A>(
       dlock.fanout(id, shared, adapted).pipe(
         Effect.provideService(TrackWork, () => trackWork(calls, id)),
         outerJob === undefined ? identity : Effect.provideService(JobWaits, jobWaits),
-        Effect.matchEffect({
-          onSuccess: pacedCopyOf,
-          onFailure: (failure) => Effect.fail(ownException ?? ownError(failure, adapted.localErrors === true))
-        })
+        Effect.mapError((failure) => ownException ?? ownError(failure, adapted.localErrors === true))
       ))
   })
 
@@ -68,17 +64,21 @@ const ownError = (failure: unknown, localErrors: boolean): unknown => {
   // With `localErrors`, every other failure is what a job has thrown in this process.
   const isOfLibrary = [BackendError, FanoutError, InvalidKeyError].some((type) => failure instanceof type)
   if (localErrors && !isOfLibrary) return new Thrown(originalOf(failure))
-  const error = fromShared(failure)
-  return failure instanceof Error ? error : new Thrown(error)
+  const shared = failure instanceof Error ? originalOf(failure) : failure
+  const error = fromShared(shared)
+  return shared instanceof Error ? error : new Thrown(error)
 }
 
 /** The functions of the service get an exit, and a value that other callers share. */
-const adapt = <A>(options: FanoutOptions<A>): Fanout.WithKeep<Fanout.AnyOptions, A, unknown> => {
+const adapt = <A>(
+  options: FanoutOptions<A>
+): Fanout.WithKeep<Fanout.AnyOptions, A, unknown> & { readonly copiesResult: true } => {
   const { accept, keep, localErrors = false } = options
   if (typeof keep === "function") synchronous("keep", keep)
   if (typeof accept === "function") synchronous("accept", accept)
   return {
     ...options,
+    copiesResult: true,
     localErrors: flag("localErrors", localErrors),
     keep: typeof keep === "function" ? (exit) => Exit.isSuccess(exit) ? keep(exit.value) : undefined : keep,
     accept: typeof accept === "function" ? (result) => accept(copyOf(result)) : accept

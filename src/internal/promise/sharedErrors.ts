@@ -2,9 +2,9 @@
 import * as Predicate from "effect/Predicate"
 import { BackendError, FanoutError } from "../../DlockError.js"
 import { messageOf } from "../diagnostics/foreignErrors.js"
+import { copyOf } from "../flight/copy.js"
 import { withoutEffectAdvice } from "../flight/payload.js"
 import { amend, stacklessError } from "../port/errors.js"
-import { copyOf } from "./copy.js"
 
 /** Gives each caller an error of its own, which can then show the line of that call. */
 export const fromShared = (failure: unknown): unknown => {

@@ -150,7 +150,7 @@ describe("`Cache-Control: no-store`", () => {
           (_, response) => response.writeHead(200, { "content-type": type }).write("1"),
           true
         )
-        const client = yield* Effect.flatMap(bare, HttpFanout.client({ maxBodyTime: "1 hour" })).pipe(
+        const client = yield* Effect.flatMap(bare, HttpFanout.client({ identity: "test", maxBodyTime: "1 hour" })).pipe(
           Effect.provideService(Dlock.Dlock, dlock)
         )
         const first = yield* Effect.flatMap(client.get(url, { headers }), ({ stream }) => Stream.runHead(stream))

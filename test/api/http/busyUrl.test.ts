@@ -1,24 +1,15 @@
 /** Reads among writes, in virtual time. A cure for one of these three rules easily breaks another. */
-import { afterAll, assert, beforeAll, it, vi } from "@effect/vitest"
+import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as HttpClient from "effect/http/HttpClient"
 import * as HttpClientResponse from "effect/http/HttpClientResponse"
-import { createHash } from "node:crypto"
 import * as HttpFanout from "../../../src/HttpFanout.js"
 import { Dlock } from "../../../src/index.js"
 import { World } from "../lifetime/search.js"
 
 const url = "http://shop.example/prices"
 const [requestMillis, writes] = [40, 10]
-
-// The real function works in another thread, while virtual time would move on.
-beforeAll(() => {
-  vi.spyOn(crypto.subtle, "digest").mockImplementation(async (_, data) =>
-    Uint8Array.from(createHash("sha256").update(Object(data)).digest()).buffer
-  )
-})
-afterAll(() => void vi.restoreAllMocks())
 
 it.for(
   [
@@ -41,7 +32,7 @@ it.for(
     )
     const clientOf = async (name: string) =>
       world.run(
-        Effect.provideService(HttpFanout.client({ keep: "1 minute" })(origin), Dlock.Dlock, await world.process(name))
+        Effect.provideService(HttpFanout.client({ identity: "test", keep: "1 minute" })(origin), Dlock.Dlock, await world.process(name))
       )
     const clients = [await clientOf("a"), await clientOf("b")] as const
 

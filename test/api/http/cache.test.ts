@@ -112,8 +112,8 @@ const clients = (world: World, says: Says, options: Options = {}) =>
     }, true)
     const plain = yield* bare
     const guarded = yield* Effect.forEach(services, (dlock) =>
-      HttpFanout.client(withKey(options, ({ url }: HttpClientRequest.HttpClientRequest) =>
-        url))(plain).pipe(
+      HttpFanout.client({ identity: "test", ...withKey(options, ({ url }: HttpClientRequest.HttpClientRequest) =>
+        url) })(plain).pipe(
           Effect.provideService(Dlock.Dlock, dlock)
         ))
     const site: Site = {

@@ -51,7 +51,7 @@ const twoClients = (
     const plain = yield* base
     const clients = yield* Effect.forEach(
       services,
-      (dlock) => HttpFanout.client(options)(plain).pipe(Effect.provideService(Dlock.Dlock, dlock))
+      (dlock) => HttpFanout.client({ identity: "test", ...options })(plain).pipe(Effect.provideService(Dlock.Dlock, dlock))
     )
     const [a, b] = clients as [HttpClient.HttpClient, HttpClient.HttpClient]
     return { a, b, seen }
@@ -281,7 +281,7 @@ export const clientSuite = (world: World) => {
         const { services, seen } = yield* processes(world, 1)
         const upstream = yield* listen((_, response) => void response.end(), true)
         const client = yield* Effect.map(bare, HttpClient.mapRequest(HttpClientRequest.prependUrl(upstream.url))).pipe(
-          Effect.flatMap(HttpFanout.client()),
+          Effect.flatMap(HttpFanout.client({ identity: "test" })),
           Effect.map(HttpClient.mapRequest(HttpClientRequest.appendUrl("/after"))),
           Effect.provideService(Dlock.Dlock, services[0]!)
         )
@@ -295,8 +295,8 @@ export const clientSuite = (world: World) => {
         const { services } = yield* processes(world, 1)
         const upstream = yield* listen((_, response) => void response.end("x"), true)
         const client = yield* bare.pipe(
-          Effect.flatMap(HttpFanout.client()),
-          Effect.flatMap(HttpFanout.client()),
+          Effect.flatMap(HttpFanout.client({ identity: "test" })),
+          Effect.flatMap(HttpFanout.client({ identity: "test" })),
           Effect.provideService(Dlock.Dlock, services[0]!)
         )
         assert.strictEqual(yield* Effect.flatMap(client.get(upstream.url), (_) => _.text), "x")

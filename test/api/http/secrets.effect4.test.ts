@@ -34,7 +34,7 @@ for (const world of worlds) {
     Effect.gen(function*() {
       const { seen, services: [dlock] } = yield* processes(world, 1)
       assert(dlock !== undefined)
-      const client = yield* Effect.flatMap(bare, HttpFanout.client(options)).pipe(
+      const client = yield* Effect.flatMap(bare, HttpFanout.client({ identity: "test", ...options })).pipe(
         Effect.provideService(Dlock.Dlock, dlock)
       )
       return { client, seen }

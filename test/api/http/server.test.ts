@@ -14,7 +14,8 @@ import { serverSuite, withoutRedis } from "./server.suite.js"
 
 const idOf = (host: string, originalUrl: string) => {
   // SAFETY: the code under test reads only these fields of a request.
-  const request = { method: "GET", originalUrl, headers: { host } } as unknown as HttpServerRequest.HttpServerRequest
+  const fields = { method: "GET", originalUrl, headers: { host }, remoteAddress: Option.none() }
+  const request = fields as unknown as HttpServerRequest.HttpServerRequest
   const shared = Effect.flatMap(
     Server.factsOf(request, undefined),
     (asked) => Request.share("http-server/2", asked, Request.ignoring([]))

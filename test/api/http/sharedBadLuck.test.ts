@@ -4,6 +4,7 @@ import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as HttpClient from "effect/http/HttpClient"
+import type * as HttpClientRequest from "effect/http/HttpClientRequest"
 import * as HttpEffect from "effect/http/HttpEffect"
 import * as HttpServerResponse from "effect/http/HttpServerResponse"
 import * as Latch from "effect/Latch"
@@ -17,10 +18,10 @@ import { until } from "../../support/until.js"
 import { processes, watch, worlds } from "./processes.js"
 import { bare, listen } from "./upstream.js"
 
-type ClientOptions = Parameters<typeof HttpFanout.client>[0]
+type ClientOptions = HttpFanout.Options<HttpClientRequest.HttpClientRequest>
 
 const clientOf = (dlock: Dlock.Service, options: ClientOptions = {}, inner = bare) =>
-  Effect.provideService(Effect.flatMap(inner, HttpFanout.client(options)), Dlock.Dlock, dlock)
+  Effect.provideService(Effect.flatMap(inner, HttpFanout.client({ identity: "test", ...options })), Dlock.Dlock, dlock)
 
 const textOf = <E>(client: HttpClient.HttpClient.With<E>, url: string, headers: Record<string, string> = {}) =>
   Effect.flatMap(client.get(url, { headers }), (response) => response.text)

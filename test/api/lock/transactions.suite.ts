@@ -38,7 +38,7 @@ const silent: ReadonlyArray<Call> = [
   Effect.scoped(Dlock.once("k")),
   Effect.scoped(Dlock.multi("k", "l")),
   Dlock.withMulti(job, []),
-  Effect.flatMap(HttpFanout.client()(upstream), (client) => client.get("http://127.0.0.1/rates"))
+  Effect.flatMap(HttpFanout.client({ identity: "test" })(upstream), (client) => client.get("http://127.0.0.1/rates"))
 ]
 
 /** Runs the calls on a layer of their own. */

@@ -49,7 +49,8 @@ describe("R56: the refresh of a stale result", () => {
       })
       for (const [millis, isDue] of [[keep + 1, true], [pause - 1, false], [1, true]] as const) {
         now += millis
-        const [, answer] = send(Lua.readCached, { ...terms, flight: [flight[0], flight[3]], maxAgeMillis: day })
+        const keys = [flight[0], flight[3]] as const
+        const [, answer] = send(Lua.readCached, { ...terms, flight: keys, maxAgeMillis: day, knownRun: "" })
         assert.deepInclude(answer, { _tag: "Stale", isDue })
       }
     })
@@ -81,7 +82,7 @@ describe("the cache of HTTP responses", () => {
         const upstream = HttpClient.make((request) =>
           Effect.sync(() => HttpClientResponse.fromWeb(request, new Response(String(++runs), { headers })))
         )
-        const client = yield* HttpFanout.client({ keep })(upstream)
+        const client = yield* HttpFanout.client({ identity: "test", keep })(upstream)
         const get = (headers = {}) =>
           Effect.flatMap(client.get("http://shop.example/", { headers }), ({ text }) => text)
         yield* Effect.andThen(get(), TestClock.adjust(generation - 5))

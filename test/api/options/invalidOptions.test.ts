@@ -89,7 +89,7 @@ const table: Record<string, readonly [Call, Record<string, ReadonlyArray<unknown
   singleton: [inMemory((o) => Dlock.singleton("k", body, o)), ofSingleton],
   fanout: [inMemory((o) => Dlock.fanout("k", body, { keep: 1_000, ...o })), ofFanout],
   push: [inMemory((o) => Dlock.push<number, never, never>("k", () => Effect.void, { keep: 1_000, ...o })), ofFanout],
-  "HttpFanout.client": [inMemory((o) => HttpFanout.client(o)(HttpClient.make(() => Effect.never))), ofHttp],
+  "HttpFanout.client": [inMemory((o) => HttpFanout.client({ identity: "test", ...o })(HttpClient.make(() => Effect.never))), ofHttp],
   "DlockPromise withLock": [promised((locks, o) => locks.withLock("k", job, o)), { ...ofLock, signal: [{}, 1] }],
   "DlockPromise withMulti": [promised((locks, o) => locks.withMulti(["a", "b"], job, o)), ofLock],
   "DlockPromise withPermits": [
@@ -158,7 +158,7 @@ describe("the limits of options", () => {
   const semaphore: Call = (o) => Effect.flatMap(Dlock.semaphore("k", o), (one) => one.withPermits(1)(Effect.void))
   const fanout: Call = (o) => Dlock.fanout("k", Effect.succeed("result"), o)
   const list: Call = (o) => Stream.runDrain(Dlock.list(o))
-  const http: Call = (o) => HttpFanout.client(o)(HttpClient.make(() => Effect.never))
+  const http: Call = (o) => HttpFanout.client({ identity: "test", ...o })(HttpClient.make(() => Effect.never))
   const layer: Call = (o) => Effect.scoped(Layer.build(Dlock.layerRedis({ ...o, ttl: 3_000, url: redisUrl() })))
 
   const verdictOf = (call: Call, options: {}) =>

@@ -53,6 +53,6 @@ it("With `stale` and a filled cache, they fail none", async () => {
 
 it("With `HttpFanout`, they fail none only if `maxRun` is below their timeout", async () => {
   const call = Effect.timeout(load, 3_000)
-  assert.isAbove(await failedShare(call, HttpFanout.client({ maxRun: "10 seconds" })), 0.5)
-  assert.strictEqual(await failedShare(call, HttpFanout.client({ maxRun: "1 second" })), 0)
+  assert.isAbove(await failedShare(call, HttpFanout.client({ identity: "test", maxRun: "10 seconds" })), 0.5)
+  assert.strictEqual(await failedShare(call, HttpFanout.client({ identity: "test", maxRun: "1 second" })), 0)
 })

@@ -108,7 +108,7 @@ export const setup = Effect.gen(function*() {
         id,
         terms: {
           ...{ ttlMillis, retentionMillis: 15_000, keepMillis: 0, acceptsFailure: false, runsAlone: false },
-          ...{ maxRunMillis: Infinity, hasMaxRun: false, ...terms }
+          ...{ maxRunMillis: Infinity, ...terms }
         },
         rejected: [],
         arrivedAt: flights.now(),

@@ -386,7 +386,10 @@ export class FlightJudge {
 
   onCacheRead(process: Process, answer: CacheAnswer): void {
     this.world.count(`cache reads: ${answer._tag}${"isDue" in answer && answer.isDue ? ", due" : ""}`)
-    if (answer._tag !== "Gone") this.cache.onServed(process, runOf(answer.payload))
+    if (answer._tag === "Gone") return
+    // The store leaves out a payload that the process has.
+    const run = answer.payload === "" ? this.tokens.get(answer.run)?.run?.name : runOf(answer.payload)
+    if (run !== undefined) this.cache.onServed(process, run)
   }
 
   onOutcome(token: string, payload: string, how: string): void {

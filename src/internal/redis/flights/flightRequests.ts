@@ -37,19 +37,20 @@ export class ReadCached implements BatchRequest<Lua.ReadCachedInput, CacheAnswer
   readonly script = Lua.readCached
   readonly isNewWork = true
   readonly batch = "reads"
-  readonly token = ""
+  readonly token: string
   readonly keys: readonly [Lua.CacheKeys]
   readonly waitsForConnection: boolean
 
   constructor(context: Context, private readonly request: CacheRequest) {
     const [state, , , outcomes] = context.keysOf(request.id)
     this.keys = [[state, outcomes]]
+    this.token = request.knownRun ?? ""
     this.waitsForConnection = request.waitsForConnection
   }
 
   input(): Lua.ReadCachedInput {
     const { acceptsFailure, keepMillis, maxAgeMillis, staleMillis } = this.request
-    return { flight: this.keys[0], keepMillis, staleMillis, acceptsFailure, maxAgeMillis }
+    return { flight: this.keys[0], keepMillis, staleMillis, acceptsFailure, maxAgeMillis, knownRun: this.token }
   }
 
   terms(input: Lua.ReadCachedInput): Terms {

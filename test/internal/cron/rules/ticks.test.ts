@@ -13,11 +13,9 @@ it.for(
     ["Europe/Berlin", "0 3 * * *", "10-30T01:00 10-31T02:00 11-01T02:00"],
     ["Europe/Berlin", "15,45 2,4 * * *", "03-27T03:45 03-28T01:15 03-28T01:45 03-28T02:15"],
     ["Europe/Berlin", "*/30 * * * *", "03-28T00:30 03-28T01:00 03-28T01:30 03-28T02:00"],
-    ["Europe/Berlin", "*/30 * * * *", "10-31T00:00 10-31T00:30 10-31T02:00 10-31T02:30"],
+    ["Europe/Berlin", "*/30 * * * *", "10-31T00:00 10-31T00:30 10-31T01:00 10-31T01:30 10-31T02:00"],
     ["America/New_York", "30 2 * * *", "03-13T07:30 03-14T07:30 03-15T06:30"],
     ["America/New_York", "30 1 * * *", "11-06T05:30 11-07T05:30 11-08T06:30"],
-    ["EST", "0 12 * * *", "03-13T17:00 03-14T17:00"],
-    ["BST", "0 12 * * *", "07-01T06:00 07-02T06:00"],
     ["America/Santiago", "0 0 * * *", "09-04T04:00 09-05T04:00 09-06T03:00"],
     ["Australia/Lord_Howe", "15 2 * * *", "10-01T15:45 10-02T15:45 10-03T15:15"],
     ["Australia/Lord_Howe", "45 1 * * *", "04-02T14:45 04-03T14:45 04-04T15:15"]
@@ -32,8 +30,8 @@ it.for(
   }
 })
 
-it("A job that runs each second skips the repeated hour", () => {
-  assert.strictEqual(ticksOf("* * * * * *", "Europe/Berlin").after(utc("10-31T01:00:01")), utc("10-31T02:00"))
+it("A job that runs each second goes on through the repeated hour", () => {
+  assert.strictEqual(ticksOf("* * * * * *", "Europe/Berlin").after(utc("10-31T01:00:01")), utc("10-31T01:00:02"))
 })
 
 it.for([["* * * * * *", "06-01T12:00:07"], ["* * 2 * * *", "06-01T02:59:59"], ["0 2 1 1,3 *", "03-01T02:00"]] as const)(

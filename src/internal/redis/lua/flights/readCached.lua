@@ -40,14 +40,16 @@ end
 ---@param staleMillis integer
 ---@param acceptsFailure boolean
 ---@param maxAgeMillis integer
+---@param knownRun string a run whose payload the process has, so that an empty one is sent instead; or empty
 ---@return Found | Stale | Gone
 ---@label fetchCached
-return function(flight, keepMillis, staleMillis, acceptsFailure, maxAgeMillis)
+return function(flight, keepMillis, staleMillis, acceptsFailure, maxAgeMillis, knownRun)
   flight.cached = call("HGET", flight.state, "#kept")
   local cache = readCache(flight)
   if not cache or cache.age > maxAgeMillis then return "Gone" end
   local isUsable, keep = isFresh(cache, keepMillis, acceptsFailure), math.min(keepMillis, cache.keep)
-  local payload = (isUsable or not cache.isFailure) and call("HGET", flight.outcomes, flight.cached)
+  local payload = (isUsable or not cache.isFailure) and
+    (flight.cached == knownRun and "" or call("HGET", flight.outcomes, flight.cached))
   if not payload then return "Gone" end
   local isStale = not isUsable and staleMillis > 0 and cache.age <= keep + staleMillis
   ---@rare

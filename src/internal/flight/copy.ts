@@ -5,7 +5,7 @@ import { isDate, isMap, isSet, isUint8Array } from "node:util/types"
 const bytesPerValue = 32
 
 /**
- * Copies a decoded result, because the callers of one process share a value, and promise code does not expect that.
+ * Copies a decoded result, because the callers of one process share a value, and each may change its own.
  * Strings are immutable and stay shared, so this is much faster than decoding again.
  */
 export const copyOf = <A>(result: A): A => measuredCopyOf(result).copy

@@ -1,1 +1,0 @@
-export { encodeHex as encode } from "effect3/Encoding"
