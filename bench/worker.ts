@@ -111,8 +111,14 @@ const steady = async ({ ids, intervalMillis, ...work }: SteadyWork, startAt: num
 const productsOf = (bytes: number): Products =>
   Array.from({ length: bytes / 100 }, (_, id) => ({ id, name: `product ${id}`.padEnd(68, "x"), price: 9.5 }))
 
-const read = async ({ callers, ids, millis, payloadBytes }: ReadWork): Promise<Report> => {
-  const products = productsOf(payloadBytes)
+/** The date and the bytes take the place of the long name. */
+const withBuiltIns = ({ id, price }: Products[number]) => ({
+  ...{ id, name: `product ${id}`, price },
+  ...{ at: new Date(1.7e12 + id), hash: Buffer.alloc(8, id) }
+})
+
+const read = async ({ callers, hasBuiltIns, ids, millis, payloadBytes }: ReadWork): Promise<Report> => {
+  const products = hasBuiltIns ? productsOf(payloadBytes).map(withBuiltIns) : productsOf(payloadBytes)
   let calls = 0
   let executions = 0
   let landed = 0

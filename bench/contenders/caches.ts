@@ -1,4 +1,4 @@
-/** Caches in Redis. None of them keeps a result in its process, and each call gets a parsed value. */
+/** Caches in Redis. Each call asks Redis, and gets a value of its own. */
 import * as Effect from "effect/Effect"
 import * as ManagedRuntime from "effect/ManagedRuntime"
 import { Redis } from "ioredis"

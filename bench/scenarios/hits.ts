@@ -35,21 +35,27 @@ const shapes = [
   { kilobytes: 1, ids: 500, callers: 64, warmUpMillis: 1_500 },
   { kilobytes: 1, ids: 500, callers: 1, warmUpMillis: 1_000 },
   { kilobytes: 1, ids: 1, callers: 64, warmUpMillis: 300 },
-  { kilobytes: 100, ids: 100, callers: 64, warmUpMillis: 300 }
+  { kilobytes: 100, ids: 100, callers: 64, warmUpMillis: 1_000 },
+  // More than a process remembers.
+  { kilobytes: 100, ids: 400, callers: 64, warmUpMillis: 1_500 },
+  { kilobytes: 100, ids: 100, callers: 64, warmUpMillis: 1_000, hasBuiltIns: true }
 ]
 
 const several = (count: number, noun: string): string => count === 1 ? `1 ${noun}` : `${count} ${noun}s`
 
-export const hits: ReadonlyArray<Scenario> = shapes.map(({ callers, ids, kilobytes, warmUpMillis }, shape) => {
+export const hits: ReadonlyArray<Scenario> = shapes.map((one, shape) => {
+  const { callers, hasBuiltIns = false, ids, kilobytes, warmUpMillis } = one
+  const what = `${kilobytes} KB${hasBuiltIns ? " with dates and bytes" : ""}`
   const work: ReadWork = {
     kind: "read",
     ids: Array.from({ length: ids }, (_, i) => `product:${shape}:${String(i).padStart(4, "0")}`),
     callers,
     payloadBytes: 1_000 * kilobytes,
+    hasBuiltIns,
     millis: 300
   }
   return {
-    title: titled(`Cache hits of ${kilobytes} KB on ${several(ids, "id")}: ${several(callers, "caller")}`, "local"),
+    title: titled(`Cache hits of ${what} on ${several(ids, "id")}: ${several(callers, "caller")}`, "local"),
     contenders: ["plainGet", "oursKeep", "oursStale", "oursKeepWithPromises", "oursStaleWithPromises", "bentocache"],
     rounds: 5,
     warmUp: (group) => warmUp(group, work, warmUpMillis),

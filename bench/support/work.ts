@@ -64,6 +64,8 @@ export interface ReadWork {
   readonly ids: ReadonlyArray<string>
   readonly callers: number
   readonly payloadBytes: number
+  /** Whether each row has a date and bytes. Caches that store JSON return those as text and as a list of numbers. */
+  readonly hasBuiltIns: boolean
   /** How long the callers repeat their calls. With 0 each makes one. */
   readonly millis: number
 }

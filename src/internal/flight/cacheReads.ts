@@ -14,15 +14,18 @@ import { servedAs } from "../port/cacheAge.js"
 import * as Errors from "../port/errors.js"
 import type { CacheAnswer, CacheRequest, Stale } from "../port/flightStore.js"
 import type { CallerTerms } from "./caller.js"
+import { isCopied } from "./copy.js"
 import type { Delivery } from "./flight.js"
 import { countShared } from "./flight.js"
 import type { Flights } from "./flightEngine.js"
 import type { Known } from "./knownOutcomes.js"
 import { KnownOutcomes } from "./knownOutcomes.js"
+import type { Schemas } from "./payload.js"
 import { RefusedRevalidations } from "./refusedRevalidations.js"
 
 export interface Reader {
   readonly id: string
+  readonly schemas: Schemas | undefined
   readonly terms: CallerTerms & { readonly staleMillis: number }
   /** Called for one reader that is served stale, if the store has told this process to revalidate the outcome. */
   revalidateInBackground(): void
@@ -137,7 +140,7 @@ export class CacheReads {
     const isKnown = reply._tag !== "Gone" && known !== undefined && reply.run === known.run
     const answer = isKnown ? { ...reply, payload: known.payload } : reply
     const outcome = isKnown ? known : toKnown(reply)
-    this.known.onRead(request.id, outcome)
+    this.known.onRead(request.id, outcome, this.flights.now())
     const isMiss = (reader: Reader) =>
       answer._tag === "Gone" ? maxAgeOf(reader) <= request.maxAgeMillis : hitOf(answer, reader) === undefined
     // An outdated miss does no harm, because a join finds a fresh outcome too.
@@ -202,11 +205,11 @@ const requestOf = (read: Read, known: KnownOutcomes): CacheRequest => {
 const toKnown = (answer: CacheAnswer): Known | undefined =>
   answer._tag === "Gone" ? undefined : { run: answer.run, payload: answer.payload }
 
-/** An outcome holds on to its decoded value, so only readers that cannot change that value get the `known` one. */
-const hitOf = (answer: CacheAnswer, { terms }: Reader, known?: Known): Delivery | undefined => {
+/** An outcome holds on to its decoded value, so only readers that get a copy of that value get the `known` one. */
+const hitOf = (answer: CacheAnswer, { schemas, terms }: Reader, known?: Known): Delivery | undefined => {
   if (answer._tag === "Gone") return undefined
   const served = servedAs(answer, terms)
-  const outcome = terms.copiesResult && known || answer
+  const outcome = isCopied(schemas) && known || answer
   return served && { _tag: "Delivery", outcome, served, cachedRun: answer.run }
 }
 

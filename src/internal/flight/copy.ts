@@ -1,5 +1,9 @@
 import { Buffer } from "node:buffer"
 import { isDate, isMap, isSet, isUint8Array } from "node:util/types"
+import type { Schemas } from "./payload.js"
+
+/** A copy would lose the classes of a `success` schema, whose types are read-only. */
+export const isCopied = (schemas: Schemas | undefined): boolean => schemas?.success === undefined
 
 /** This many bytes take about as much memory as one value. */
 const bytesPerValue = 32

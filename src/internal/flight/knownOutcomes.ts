@@ -1,8 +1,9 @@
 /**
- * The large cached outcomes that this process reads again and again. A read names the run that it knows, and the store
+ * The large cached results that this process reads again and again. A read names the run that it knows, and the store
  * sends no payload if that is still the cached one (R66, hits are reads). So the store decides about every hit.
  */
 import type { Found } from "../port/flightStore.js"
+import { isSuccess } from "./payload.js"
 
 export type Known = Pick<Found, "run" | "payload">
 
@@ -10,28 +11,42 @@ export type Known = Pick<Found, "run" | "payload">
 const lengthMin = 4_096
 
 /** Of all payloads together. Their decoded values take about twice as much again. */
-const lengthMax = 8_388_608
+const lengthMax = 2 ** 24
 
+const idleMillisMax = 60_000
+
+interface Entry {
+  readonly length: number
+  readonly readAt: number
+  /** A first read only takes a place. Outcomes that nobody reads again would keep the garbage collector busy. */
+  readonly outcome: Known | undefined
+}
+
+/** A new outcome displaces none that is in use. Otherwise a loop over more ids than fit would never find one. */
 export class KnownOutcomes {
   /** The one that was read last comes last. */
-  private readonly byId = new Map<string, { readonly length: number; readonly outcome: Known | undefined }>()
+  private readonly byId = new Map<string, Entry>()
   private length = 0
 
   get(id: string): Known | undefined {
     return this.byId.get(id)?.outcome
   }
 
-  /** A first read only takes a place. Outcomes that nobody reads again would keep the garbage collector busy. */
-  onRead(id: string, outcome: Known | undefined): void {
+  onRead(id: string, outcome: Known | undefined, now: number): void {
+    if (this.length > 0) this.dropIdle(now)
     const isRepeated = this.delete(id)
-    const length = outcome?.payload.length ?? 0
-    if (length < lengthMin || length > lengthMax) return
-    this.byId.set(id, { length, outcome: isRepeated ? outcome : undefined })
+    if (outcome === undefined) return
+    const { length } = outcome.payload
+    // The callers of a failure share one error, which later ones must not inherit.
+    if (length < lengthMin || this.length + length > lengthMax || !isSuccess(outcome.payload)) return
+    this.byId.set(id, { length, readAt: now, outcome: isRepeated ? outcome : undefined })
     this.length += length
-    if (this.length <= lengthMax) return
-    for (const oldest of this.byId.keys()) {
-      this.delete(oldest)
-      if (this.length <= lengthMax) return
+  }
+
+  private dropIdle(now: number): void {
+    for (const [id, { readAt }] of this.byId) {
+      if (now - readAt < idleMillisMax) return
+      this.delete(id)
     }
   }
 

@@ -19,8 +19,8 @@ const sizePerTurn = 1_000_000
 interface Pace {
   readonly copiesPerTurn: number
   callers: number
-  /** The turn of the latest caller, unless that is the first turn. */
-  turn?: Promise<void>
+  /** The turn of the latest caller, until it has come. */
+  turn?: Promise<void> | undefined
 }
 
 const paces = new WeakMap<object, Pace>()
@@ -37,12 +37,14 @@ export const pacedCopyOf = <A>(result: A): Effect.Effect<A> => {
     }
     return Effect.succeed(copy)
   }
-  if (pace.callers++ % pace.copiesPerTurn === 0) pace.turn = turnAfter(pace.turn)
+  if (pace.callers++ % pace.copiesPerTurn === 0) addTurn(pace)
   const { turn } = pace
   return Effect.map(turn === undefined ? Effect.void : Effect.promise(() => turn), () => copyOf(result))
 }
 
-const turnAfter = async (previous: Promise<void> | undefined): Promise<void> => {
-  await previous
-  await new Promise<void>((resolve) => afterTurn(resolve))
+const addTurn = (pace: Pace): void => {
+  const turn = (pace.turn ?? Promise.resolve()).then(() => new Promise<void>((resolve) => afterTurn(resolve)))
+  pace.turn = turn
+  // Later hits of a known outcome have the same result, and need not wait.
+  void turn.then(() => pace.turn === turn && (pace.turn = undefined))
 }

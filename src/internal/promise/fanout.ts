@@ -12,7 +12,6 @@ import { flag, synchronous } from "../api/options.js"
 import * as Reentrancy from "../api/reentrancy.js"
 import { withDlock } from "../api/tag.js"
 import { Thrown } from "../diagnostics/foreignErrors.js"
-import { copyOf } from "../flight/copy.js"
 import { flattenException, originalOf } from "../flight/storedErrors.js"
 import type { Calls } from "./calls.js"
 import { awaitJob, bindJob, Run } from "./jobs.js"
@@ -69,18 +68,13 @@ const ownError = (failure: unknown, localErrors: boolean): unknown => {
   return shared instanceof Error ? error : new Thrown(error)
 }
 
-/** The functions of the service get an exit, and a value that other callers share. */
-const adapt = <A>(
-  options: FanoutOptions<A>
-): Fanout.WithKeep<Fanout.AnyOptions, A, unknown> & { readonly copiesResult: true } => {
-  const { accept, keep, localErrors = false } = options
+/** The service passes an exit to a function `keep`. */
+const adapt = <A>(options: FanoutOptions<A>): Fanout.WithKeep<Fanout.AnyOptions, A, unknown> => {
+  const { keep, localErrors = false } = options
   if (typeof keep === "function") synchronous("keep", keep)
-  if (typeof accept === "function") synchronous("accept", accept)
   return {
     ...options,
-    copiesResult: true,
     localErrors: flag("localErrors", localErrors),
-    keep: typeof keep === "function" ? (exit) => Exit.isSuccess(exit) ? keep(exit.value) : undefined : keep,
-    accept: typeof accept === "function" ? (result) => accept(copyOf(result)) : accept
+    keep: typeof keep === "function" ? (exit) => Exit.isSuccess(exit) ? keep(exit.value) : undefined : keep
   }
 }

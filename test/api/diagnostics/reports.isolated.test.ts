@@ -110,21 +110,6 @@ for (const [job, cleanup] of [["stops", Effect.void], ["hangs", Effect.sleep("1 
     }))
 }
 
-it.effect("The gauge of the oldest shared job moves on as jobs end, and returns to 0", () =>
-  Effect.gen(function*() {
-    const [first, second] = [yield* Deferred.make<void>(), yield* Deferred.make<void>()]
-    const seen: Array<number> = []
-    const look = Effect.andThen(runForkedFibers, metric("dlock_fanout_oldest_job_timestamp_seconds")).pipe(
-      Effect.map((value) => seen.push(value))
-    )
-    for (const [id, gate] of Object.entries({ first, second })) {
-      yield* TestClock.adjust(1_500)
-      yield* Effect.andThen(Effect.forkChild(Dlock.fanout(id, Deferred.await(gate))), look)
-    }
-    for (const gate of [first, second]) yield* Effect.andThen(Deferred.succeed(gate, undefined), look)
-    assert.deepStrictEqual(seen, [1, 1, 3, 0])
-  }).pipe(Effect.provide(Dlock.layerMemory)))
-
 describe("spans", () => {
   const silently = TestEdition.traced(() => {})
 

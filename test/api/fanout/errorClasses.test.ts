@@ -1,5 +1,4 @@
 /** What becomes of the class of an error, and how a program recognizes ours. */
-import * as TestEdition from "#test-edition"
 import { assert, it } from "@effect/vitest"
 import * as Data from "effect/Data"
 import * as Duration from "effect/Duration"
@@ -22,24 +21,35 @@ const ours: ReadonlyArray<Dlock.DlockError> = [
   new Dlock.InvalidKeyError({ key: "", reason: "Empty" })
 ]
 
-it.live("A schema class that is shared without `schema` is logged once, where Effect refuses the plain object", () =>
-  Effect.gen(function*() {
-    const logged: Array<string> = []
-    const logging = TestEdition.loggedTo(({ message }) => void logged.push(String(message)))
-    const share = (error: unknown) => logging(Effect.flip(Dlock.fanout("id", Effect.fail(error as NotFound))))
-    const schema = { success: Schema.String, error: NotFound }
-    yield* logging(Effect.flip(Dlock.fanout("id", Effect.fail(new NotFound({ id: 1 })), { schema })))
-    for (const error of [...ours, new Slow({ message: "" }), "text", null]) yield* share(error)
-    assert.isEmpty(logged)
+class NoUser extends Schema.TaggedError<NoUser>()("NoUser", { name: Schema.String }) {}
 
-    const plain = yield* share(new NotFound({ id: 1 }))
-    yield* Effect.andThen(share(new NotFound({ id: 2 })), share(new Forbidden()))
-    const isRefused = Result.isFailure(Result.try(() => Schema.encodeUnknownSync(NotFound)(plain)))
-    assert.notInstanceOf(plain, NotFound)
-    assert.deepStrictEqual(
-      logged.map((line) => /failed with (\w+).*`schema/.exec(line)?.[1]),
-      isRefused ? ["NotFound", "Forbidden"] : []
+const share = <E>(error: E) => Effect.flip(Dlock.fanout("id", Effect.fail(error as NotFound)))
+
+// On Effect 4 this pins the private marker by which the schema of a class recognizes its instances.
+it.live("G42: Without `schema`, a tagged error arrives as one that can be yielded, and that only its schema encodes", () =>
+  Effect.gen(function*() {
+    const error = yield* share(new NotFound({ id: 1 }))
+    assert.instanceOf(error, Error)
+    assert.deepStrictEqual(Schema.encodeUnknownSync(NotFound)(error), { _tag: "NotFound", id: 1 })
+    assert.isTrue(Result.isFailure(Result.try(() => Schema.encodeUnknownSync(Forbidden)(error))))
+    assert.strictEqual(
+      yield* Effect.flip(Effect.gen(function*() {
+        return yield* error
+      })),
+      error
     )
+    const named = yield* share(new NoUser({ name: "bob" }))
+    assert.deepStrictEqual(Schema.encodeUnknownSync(NoUser)(named), { _tag: "NoUser", name: "bob" })
+  }).pipe(Effect.provide(Dlock.layerMemory)))
+
+it.live("G42: A failure that is no tagged error stays as it is, and an outer job can add to an inner one's", () =>
+  Effect.gen(function*() {
+    for (const failure of [{ _tag: "Plain", id: 1 }, "text", null]) {
+      assert.deepStrictEqual<unknown>(yield* share(failure), failure)
+    }
+    const inner = Dlock.fanout("inner", Effect.fail(new NotFound({ id: 1 })))
+    const outer = Dlock.fanout("outer", Effect.mapError(inner, (error) => Object.assign(error, { tenant: "acme" })))
+    assert.deepInclude({ ...yield* Effect.flip(outer) }, { _tag: "NotFound", id: 1, tenant: "acme" })
   }).pipe(Effect.provide(Dlock.layerMemory)))
 
 it.live("A failure that the schema lacks is named in the `FanoutError`", () =>

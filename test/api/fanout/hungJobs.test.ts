@@ -1,4 +1,4 @@
-/** The layer's `fanout.maxRun`, and the warning about a job that hangs without a limit. */
+/** The layer's `fanout.maxRun`, and its default. */
 import * as TestEdition from "#test-edition"
 import { assert, describe } from "@effect/vitest"
 import * as Config from "effect/Config"
@@ -6,7 +6,6 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
-import type { Fanout } from "../../../src/index.js"
 import { Dlock, Singleton } from "../../../src/index.js"
 import { now, test } from "../../support/virtualProcesses.js"
 
@@ -104,142 +103,9 @@ describe("the layer's `fanout.maxRun`", () => {
     ))
 })
 
-describe("the warning about a job that may hang", () => {
-  type Start = Parameters<Parameters<typeof test>[1]>[0]
-
-  /** A process, with the times of its warnings in seconds. */
-  const logged = (start: Start, options?: Dlock.Options) =>
-    Effect.gen(function*() {
-      const lines: Array<string> = []
-      const process = yield* TestEdition.loggedTo(({ message }) => void lines.push(String(message)))(start(options))
-      const ages = () => lines.flatMap((line) => /may hang: it has run for (\d+) s/.exec(line)?.[1] ?? []).map(Number)
-      return { ...process, ages, lines }
-    })
-
-  const variants: Record<string, Fanout.Options> = {
-    "no options": {},
-    "`linger`": { linger: "10 seconds" },
-    "`keep` and `stale`": { keep: "1 second", stale: "10 seconds" }
-  }
-
-  for (const [name, options] of Object.entries(variants)) {
-    test(`G44, R60: With ${name}, each process warns once a minute`, (start) =>
-      Effect.gen(function*() {
-        const both = [yield* logged(start), yield* logged(start)]
-        const calls = both.map(({ dlock }) => impatient(dlock.fanout("k", Effect.never, options), 150))
-        yield* Effect.all(calls, { concurrency: 2 })
-        for (const { ages, lines } of both) {
-          assert.deepStrictEqual(ages().map((seconds) => Math.round(seconds / 10)), [6, 12])
-          assert.match(lines[0]!, /^The shared job "k" may hang: .*`maxRun` on the call, or `fanout.maxRun`/)
-        }
-      }))
-  }
-
-  test("A process warns although its callers never overlap, and although it came late", (start) =>
-    Effect.gen(function*() {
-      const [leader, follower] = [yield* logged(start), yield* logged(start)]
-      yield* Effect.forkScoped(leader.dlock.fanout("k", Effect.never))
-      yield* Effect.sleep("100 seconds")
-      yield* impatient(follower.dlock.fanout("k", Effect.never), 27, 3_000)
-      assert.isEmpty(follower.lines)
-      yield* impatient(follower.dlock.fanout("k", Effect.never), 3, 3_000)
-      assert.deepStrictEqual([leader.ages(), follower.ages()], [[], [129]])
-    }))
-
-  test("It shows the `logName` instead of the id", (start) =>
-    Effect.gen(function*() {
-      const { dlock, lines } = yield* logged(start)
-      const options = { ttl: 10_000, logName: "GET …" }
-      yield* impatient(dlock.fanout("secret", Effect.never, options), 65)
-      assert.match(lines.join(), /^The shared job "GET …" may hang/)
-      assert.notInclude(lines.join(), "secret")
-    }))
-
-  const healthy: Record<string, readonly [millis: number, own: Fanout.Options, layer: Dlock.Options]> = {
-    "a `maxRun`": [200_000, { maxRun: "5 minutes" }, {}],
-    "the layer's `fanout.maxRun`": [200_000, {}, { fanout: { maxRun: "5 minutes" } }],
-    "`maxRun: Infinity`": [200_000, { maxRun: Infinity }, {}],
-    "runs of under a minute": [50_000, {}, {}]
-  }
-
-  for (const [name, [millis, own, layer]] of Object.entries(healthy)) {
-    test(`A slow job with ${name} logs nothing, however many callers give up`, (start) =>
-      Effect.gen(function*() {
-        const both = [yield* logged(start, layer), yield* logged(start, layer)]
-        const calls = both.map(({ dlock }, i) =>
-          impatient(dlock.fanout("k", Effect.sleep(millis), own), 180, i === 0 ? 500 : 3_000)
-        )
-        yield* Effect.all(calls, { concurrency: 2 })
-        assert.isEmpty(both.flatMap(({ lines }) => lines))
-      }))
-  }
-
-  /** Starts a call without a timeout each second. */
-  const patient = (call: Effect.Effect<unknown, unknown>, seconds: number) =>
-    Effect.replicateEffect(Effect.andThen(Effect.forkScoped(call), Effect.sleep(1_000)), seconds)
-
-  const unrenewed = { "a long `ttl`": { ttl: "1 hour", keep: 0 }, "an outage": { onBackendError: "run" } } as const
-
-  for (const [name, options] of Object.entries({ ...variants, ...unrenewed })) {
-    test(`G44, R60: With ${name}, its process warns once when ten callers have piled up after a minute`, (start) =>
-      Effect.gen(function*() {
-        const { cut, dlock, lines } = yield* logged(start)
-        if (name === "an outage") yield* cut
-        yield* patient(dlock.fanout("k", Effect.never, options), 700)
-        assert.lengthOf(lines, 1)
-        assert.match(
-          lines[0]!,
-          /^The shared job "k" may hang: it has run for 69 s, and 70 calls wait for it in this process\./
-        )
-      }))
-  }
-
-  test("G44, R60: Otherwise it warns after ten minutes, once for each run, and followers do not", (start) =>
-    Effect.gen(function*() {
-      const [leader, follower] = [yield* logged(start), yield* logged(start)]
-      const call = leader.dlock.fanout("k", Effect.sleep("30 minutes"))
-      const runs = yield* Effect.forkScoped(Effect.repeat(call, { times: 1 }))
-      yield* Effect.delay(patient(follower.dlock.fanout("k", Effect.void), 100), 1_000)
-      yield* Fiber.join(runs)
-      assert.deepStrictEqual([leader.ages().map((seconds) => Math.round(seconds / 10)), follower.lines], [[60, 60], []])
-    }))
-
-  test("Jobs that hang together are all named, at most 20 in a minute", (start) =>
-    Effect.gen(function*() {
-      const { ages, dlock } = yield* logged(start)
-      for (let id = 0; id < 30; id++) yield* Effect.forkScoped(dlock.fanout(`${id}`, Effect.never))
-      yield* Effect.sleep("15 minutes")
-      const minutes = ages().map((seconds) => Math.round(seconds / 60))
-      assert.deepStrictEqual(minutes, [...Array(20).fill(10), ...Array(10).fill(11)])
-    }))
-
-  for (const [own, layer] of [[{ maxRun: Infinity }, {}], [{}, { fanout: { maxRun: Infinity } }]] as const) {
-    test(`\`Infinity\` on the ${"maxRun" in own ? "call" : "layer"} silences a long run with waiting callers`, (start) =>
-      Effect.gen(function*() {
-        const { dlock, lines } = yield* logged(start, layer)
-        yield* patient(dlock.fanout("k", Effect.never, own), 700)
-        assert.isEmpty(lines)
-      }))
-  }
-
-  test("Patient callers that are cancelled together cause no warning", (start) =>
-    Effect.gen(function*() {
-      const { dlock, lines } = yield* logged(start)
-      yield* Effect.andThen(impatient(dlock.fanout("k", Effect.never), 1), Effect.sleep(10))
-      const long = dlock.fanout("k", Effect.sleep("5 minutes"))
-      yield* Effect.timeoutOption(Effect.replicateEffect(long, 20, { concurrency: 20 }), "2 minutes")
-      yield* Effect.sleep(10)
-      assert.isEmpty(lines)
-    }))
-
-  test("A long job with patient callers logs nothing, even if callers gave up on an earlier run", (start) =>
-    Effect.gen(function*() {
-      const { dlock, lines } = yield* logged(start)
-      yield* impatient(dlock.fanout("k", Effect.never), 4)
-      const long = dlock.fanout("k", Effect.sleep("5 minutes"))
-      const patient = yield* Effect.forkScoped(Effect.replicateEffect(long, 20, { concurrency: 20 }))
-      yield* Effect.delay(impatient(long, 4), "2 minutes")
-      yield* Fiber.join(patient)
-      assert.isEmpty(lines)
-    }))
-})
+test("G44, G97, R60: Without any option, an id whose job hangs is free again after five minutes", (start) =>
+  Effect.gen(function*() {
+    const [job, both] = [hangsOnce(), [yield* TestEdition.silent(start()), yield* TestEdition.silent(start())]]
+    const failures = both.map(({ dlock }) => impatient(dlock.fanout("k", job), 320, 1_000))
+    for (const count of yield* Effect.all(failures, { concurrency: 2 })) assert.closeTo(count, 300, 1)
+  }))

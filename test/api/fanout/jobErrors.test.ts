@@ -66,10 +66,12 @@ describe("a caller", () => {
   test("G42: gets the frames of a failure with a schema", () =>
     Effect.map(errorOf(share(Effect.fail(logIn()), { schema })), ({ stack }) => assert.include(stack, "logIn")))
 
-  test("gets a failure without a schema as plain data, without even a hidden stack", () =>
+  test("gets only the fields of a failure without a schema, and the frames of the job", () =>
     Effect.gen(function*() {
-      const error = yield* errorOf(share(Effect.fail(new NotFound({ id: 1 }))))
-      assert.sameMembers(Reflect.ownKeys(error), ["_tag", "name", "message", "id"])
+      const lookUp = () => new NotFound({ id: 1 })
+      const error = yield* errorOf(share(Effect.fail(lookUp())))
+      assert.sameMembers(Object.keys(error), ["_tag", "name", "message", "id"])
+      assert.include(error.stack, "lookUp")
       assert.strictEqual(yield* Effect.flip(share(Effect.fail("no"))), "no")
     }))
 

@@ -184,7 +184,7 @@ export const sharing = (world: World) => {
         }
       }))
 
-    test("G42: A typed failure reaches all callers, as a plain object with its tag if there is no schema", () =>
+    test("G42: A typed failure reaches all callers, with its tag and fields if there is no schema", () =>
       Effect.gen(function*() {
         const [a, b] = yield* two
         const id = yield* newKey
@@ -207,7 +207,7 @@ export const sharing = (world: World) => {
           name: "Missing",
           message: "none"
         } as never)
-        assert.notInstanceOf(plain, Error)
+        assert.notInstanceOf(plain, Missing)
       }))
 
     test("G20: Values are equal and errors are instances for leader and followers if there is a schema", () =>
@@ -375,7 +375,8 @@ export const sharing = (world: World) => {
           refused.message,
           "$.photo is an instance of Uint8Array, which is not JSON. Pass the option `schema`."
         )
-        assert.deepStrictEqual(yield* failing(new Refused({ by: "door", cause: new Error("inside") })), {
+        const caused = yield* failing(new Refused({ by: "door", cause: new Error("inside") }))
+        assert.deepStrictEqual(JSON.parse(JSON.stringify(caused)), {
           _tag: "Refused",
           by: "door",
           name: "Refused",

@@ -152,11 +152,6 @@ const faults: Readonly<Record<string, Fault>> = {
     line: /The refresh of .* failed/,
     counts: { ...dropped("Failed"), dlock_fanout_refresh_failures_total: 1 }
   },
-  "A shared job hangs": {
-    play: ({ start }) => Effect.flatMap(start(), ({ dlock }) => running(dlock, Effect.void)),
-    counts: {},
-    alerts: ["DlockSharedJobHangs"]
-  },
   "The work of `Singleton.layer` fails, whatever its options": {
     play: ({ start, untilLogged }) =>
       Effect.andThen(Effect.flatMap(start(), ({ run }) => run(Singleton.layer(key, boom, { hold: 10 }))), untilLogged),

@@ -4,6 +4,7 @@ import { Dlock, Singleton } from "effect-dlock"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
+import * as Stream from "effect/Stream"
 import { dueTick } from "../../support/dueTick.js"
 import { redisWith, untilWaiting } from "../../support/faults.js"
 import { untilFollowers } from "../../support/processes.js"
@@ -31,10 +32,14 @@ const gated = <A, E>(result: Effect.Effect<A, E>) =>
 
 const notFound = Effect.fail({ _tag: "NotFound" } as const)
 
-const untilNoJobRuns = until(
-  () => Effect.runPromise(scrape),
-  (metrics) => metrics.get("dlock_fanout_oldest_job_timestamp_seconds") === 0
-)
+const untilNoJobRuns = (dlock: Dlock.Service) =>
+  until(
+    () =>
+      Effect.runPromise(
+        Stream.runCount(Stream.filter(dlock.list({ kinds: ["flight"] }), ({ leader }) => leader !== undefined))
+      ),
+    (count) => count === 0
+  )
 
 const programs: Readonly<Record<string, Program>> = {
   "Callers leave, and their jobs are cancelled": {
@@ -46,7 +51,7 @@ const programs: Readonly<Record<string, Program>> = {
           const { job, started } = yield* gated(Effect.void)
           yield* Effect.raceFirst(dlock.fanout(`id ${linger}`, job, { linger }), started)
         }
-        yield* untilNoJobRuns
+        yield* untilNoJobRuns(dlock)
       })
   },
   "Jobs fill the cache under `linger`, with a success or a failure": {
@@ -56,7 +61,7 @@ const programs: Readonly<Record<string, Program>> = {
         for (const [id, result] of Object.entries<Effect.Effect<void, unknown>>({ found: Effect.void, notFound })) {
           const { job, proceed, started } = yield* gated(result)
           yield* Effect.raceFirst(dlock.fanout(id, job, { linger: "1 hour", keep: () => 9_000 }), started)
-          yield* Effect.andThen(proceed, untilNoJobRuns)
+          yield* Effect.andThen(proceed, untilNoJobRuns(dlock))
         }
       })
   },
@@ -75,7 +80,7 @@ const programs: Readonly<Record<string, Program>> = {
   },
   "A promise job reports its cancellation under another name": {
     counts: cancelled(1),
-    play: ({ promises }) =>
+    play: ({ promises, start }) =>
       Effect.gen(function*() {
         const [locks, caller] = [yield* promises, new AbortController()]
         const job = ({ signal }: { readonly signal: AbortSignal }) =>
@@ -84,7 +89,7 @@ const programs: Readonly<Record<string, Program>> = {
             caller.abort()
           })
         yield* Effect.flip(Effect.tryPromise(() => locks.fanout("id", job, { linger: 50, signal: caller.signal })))
-        yield* untilNoJobRuns
+        yield* Effect.flatMap(start(), ({ dlock }) => untilNoJobRuns(dlock))
       })
   },
   "Two processes share a hot id with `forget`, on a server that forgets its scripts": {
@@ -182,9 +187,6 @@ for (const [name, { counts = {}, play }] of Object.entries(programs)) {
       assertFiring(hourOf(seen), [])
     }))
 }
-
-it("Jobs that always overlap do not look like one that hangs", () =>
-  assertFiring({ dlock_fanout_oldest_job_timestamp_seconds: "1000+60x60" }, []))
 
 it.live("A rolling deploy fires no alert, although a request outlives its layer in each minute", () =>
   Effect.map(
