@@ -69,8 +69,9 @@ const locks = Effect.gen(function*() {
   assert.ok((yield* Effect.flip(Fencing.write(noClient, lock, "mine", "SET", "1"))) instanceof DlockError.BackendError)
   const message = JSON.stringify(Schema.encodeSync(Ticket.Ticket)(yield* (yield* Dlock.lock("taken")).handOver))
   const taken = yield* Dlock.adopt(Schema.decodeUnknownSync(Ticket.Ticket)(JSON.parse(message)))
-  assert.equal(yield* Dlock.forceRelease("taken"), 1)
-  assert.ok((yield* Effect.flip(taken.lost)) instanceof DlockError.LockLostError)
+  const forced = Effect.andThen(Dlock.forceRelease("taken"), Effect.never)
+  assert.ok((yield* Effect.flip(taken.guard(forced))) instanceof DlockError.LockLostError)
+  yield* Effect.ignore(taken.release)
   assert.deepEqual(yield* both(Dlock.withLock(Effect.as(Effect.sleep(20), 2), "turns")), [2, 2])
   const multi = yield* Dlock.multi(["m", "n"])
   assert.deepEqual(multi.keys, ["m", "n"])
@@ -134,7 +135,7 @@ const http = Effect.gen(function*() {
   assert.deepEqual([...yield* both(ask), counts.asked], ["answer", "answer", 1])
 
   const dlock = yield* Dlock.Dlock
-  assert.ok(HttpFanout.harmlessHeaders.includes("user-agent"))
+  assert.ok(HttpFanout.harmlessHeaders.includes("traceparent"))
   const app = Effect.sync(() => HttpServerResponse.text(`run ${++counts.ran}`)).pipe(Effect.delay(200))
   const handle = toWebHandler(HttpFanout.middleware()(app).pipe(Effect.provideService(Dlock.Dlock, dlock)))
   const served = Effect.promise(async () => (await handle(new Request("http://shop.example/"))).text())

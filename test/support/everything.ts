@@ -7,6 +7,8 @@ import * as Stream from "effect/Stream"
 import type { Redis } from "ioredis"
 import * as fs from "node:fs"
 import { Dlock, Singleton } from "../../src/index.js"
+import { mayBeLost } from "./mayBeLost.js"
+import { plainCron } from "./plainCron.js"
 
 const operations = new URL("../../docs/operations.md", import.meta.url)
 
@@ -62,7 +64,7 @@ export const useEverything = Effect.gen(function*() {
   const isForced = yield* Latch.make()
   const next = yield* Effect.forkChild(isForced.whenOpen(Effect.scoped(Dlock.lock("forced"))))
   yield* Effect.scoped(Effect.gen(function*() {
-    const lock = yield* Dlock.lock("forced")
+    const lock = yield* mayBeLost(Dlock.lock("forced"))
     yield* isForced.open
     yield* Effect.repeat(Dlock.inspect("forced"), { until: ({ waiting }) => waiting === 1 })
     assert.strictEqual(yield* Dlock.forceRelease("forced"), 1)
@@ -70,7 +72,7 @@ export const useEverything = Effect.gen(function*() {
   }))
   yield* Fiber.join(next)
   const hasTicked = yield* Latch.make()
-  yield* Effect.provide(hasTicked.await, Singleton.cron("scheduled", "* * * * * *", hasTicked.open))
+  yield* Effect.provide(hasTicked.await, Singleton.cron("scheduled", "* * * * * *", hasTicked.open, plainCron))
 })
 
 /** The refusals in a server's ACL log. Refused `CLIENT` commands are acceptable and left out. */

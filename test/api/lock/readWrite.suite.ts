@@ -5,6 +5,7 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as Scope from "effect/Scope"
+import { mayBeLost } from "../../support/mayBeLost.js"
 import type { World } from "../../support/processes.js"
 import { newKey, untilFree, untilWaiting, withShortTtl } from "../../support/processes.js"
 
@@ -118,7 +119,7 @@ export const readWrite = ({ elapse, makeServer, name, test }: World): void => {
     test("A second `downgrade` changes nothing, and one after the end fails with LockLostError", () =>
       Effect.gen(function*() {
         const { b, key, one, two } = yield* setup
-        const lock = yield* one.write
+        const lock = yield* mayBeLost(one.write)
         yield* lock.downgrade
         yield* lock.downgrade
         yield* Effect.scoped(two.read)

@@ -8,6 +8,7 @@ import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as Scope from "effect/Scope"
 import { Dlock } from "../../../src/index.js"
+import { mayBeLost } from "../../support/mayBeLost.js"
 import type { World } from "../../support/processes.js"
 import { isFree, newKey, untilFound, untilWaiting, withShortTtl } from "../../support/processes.js"
 import { runForkedFibers, until } from "../../support/until.js"
@@ -339,7 +340,7 @@ export const reentrancy = ({ elapse, makeServer, name, test, ttlMillis }: World)
         yield* Effect.scoped(a.lock(key))
         const lock = yield* a.lock(key)
         yield* lock.release
-        const second = yield* a.lock(key)
+        const second = yield* mayBeLost(a.lock(key))
         yield* b.forceRelease(key)
         yield* Effect.flip(second.lost)
         yield* a.withLock(Effect.void, key)

@@ -7,6 +7,7 @@ import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as Option from "effect/Option"
 import * as Scope from "effect/Scope"
+import { mayBeLost } from "../../support/mayBeLost.js"
 import type { World } from "../../support/processes.js"
 import { isFree, newKey, untilFree, untilWaiting, withShortTtl } from "../../support/processes.js"
 import { closeWithLoss } from "./scopes.js"
@@ -183,7 +184,8 @@ export const semaphore = ({ elapse, makeServer, name, test }: World): void => {
         const { b, key, make, process } = yield* setup
         const [one, two] = yield* make(3)
         const three = yield* (yield* process).dlock.semaphore(key, { permits: 3 })
-        const [oldest, middle, newest] = [yield* one.take(), yield* two.take(), yield* three.take()]
+        const oldest = yield* one.take()
+        const [middle, newest] = [yield* mayBeLost(two.take()), yield* mayBeLost(three.take())]
         const [inTheMiddle, last] = [middle, newest].map(({ fencingToken }) => ({ fencingToken }))
         assert.strictEqual(yield* b.dlock.askRelease(key, "semaphore", inTheMiddle), 1)
         assert.strictEqual((yield* Effect.flip(middle.lost)).reason, "Revoked")

@@ -6,7 +6,8 @@ import { TestClock } from "effect/testing"
 
 it.effect("With `maxHold`, a holder that hangs does not make the others skip forever", () =>
   Effect.gen(function*() {
-    yield* Dlock.once("import", { maxHold: "1 minute" })
+    const holder = Effect.scoped(Effect.andThen(Dlock.once("import", { maxHold: "1 minute" }), Effect.never))
+    yield* Effect.forkChild(Effect.ignore(holder), { startImmediately: true })
     const isRun = Effect.map(Dlock.withLockIfAvailable(Effect.void, "import"), Option.isSome)
     yield* TestClock.adjust("59 seconds")
     assert.isFalse(yield* isRun)

@@ -5,7 +5,7 @@ import { FetchHttpClient, HttpClient } from "effect/http"
 import { once } from "node:events"
 import { createServer } from "node:http"
 import type { AddressInfo } from "node:net"
-import { assert, describe, it, onTestFinished } from "vitest"
+import { assert, describe, expect, it, onTestFinished } from "vitest"
 
 const setup = async () => {
   const runtime = ManagedRuntime.make(Layer.merge(Dlock.layerMemory, FetchHttpClient.layer))
@@ -41,17 +41,21 @@ describe.each([["after", "0"], ["inside", "1"]])("consumed %s the job, it works 
     )
   })
 
-  it("A generator", async () => {
+  it("A generator, unless the job returns it", async () => {
     const { api, work } = await setup()
     async function* rows() {
       yield await work()
     }
-    assert.strictEqual((await consume(api, async () => rows(), (all) => all.next())).value, permits)
+    const first = consume(api, async () => rows(), (all) => all.next())
+    if (where === "inside") assert.strictEqual((await first).value, permits)
+    else await expect(first).rejects.toThrow(TypeError)
   })
 
-  it("An effect that a promise job returns", async () => {
+  it("An effect, unless a promise job returns it", async () => {
     const { api, work } = await setup()
-    assert.strictEqual(await consume(api, async () => Effect.promise(work), Effect.runPromise), permits)
+    const result = consume(api, async () => Effect.promise(work), Effect.runPromise)
+    if (where === "inside") assert.strictEqual(await result, permits)
+    else await expect(result).rejects.toThrow(TypeError)
   })
 
   it("The body of `HttpClient`", async () => {

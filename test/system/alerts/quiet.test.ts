@@ -152,7 +152,9 @@ const programs: Readonly<Record<string, Program>> = {
           Effect.gen(function*() {
             const [expression, { job, proceed, started }] = [yield* dueTick(server, key), yield* gated(Effect.void)]
             const before = yield* Effect.promise(tries)
-            for (const { run } of fleet) yield* run(Singleton.cron(key, expression, job, { maxRun: "2 hours" }))
+            for (const { run } of fleet) {
+              yield* run(Singleton.cron(key, expression, job, { maxRun: "2 hours", recover: false }))
+            }
             yield* Effect.andThen(started, until(tries, (count) => count >= before + fleet.length))
             return proceed
           })
@@ -211,7 +213,7 @@ it.live("Planned failovers three minutes apart fire no alert", () =>
         yield* send("CONFIG", "SET", "repl-diskless-sync-delay", 0)
         const heir = yield* redisWith()
         yield* follow(heir, server)
-        const { dlock } = yield* start({ commandTimeout: 1_000 })
+        const { dlock } = yield* start({ commandTimeout: 1_000, ttl: 3_000 })
         const failOver = (from: typeof server) =>
           Effect.andThen(
             ask(from, (client) => client.call("FAILOVER")),

@@ -262,6 +262,8 @@ for (const name of ["redis", "redis5"] as const) {
       const proxy = yield* proxyTo(yield* redis)
       const { dlock, isFree } = yield* start((yield* nodeRedis(name)({ url: proxy.url })).layer, 1_500)
       yield* Effect.repeat(dlock.health, { until: ({ isSubscribed }) => isSubscribed })
+      // A first lock sends a poll ahead, whose timeout would end the connection before that of the call.
+      yield* isFree("first")
       proxy.refuse()
       proxy.stall()
       assert.deepInclude(yield* Effect.flip(isFree("k")), { reason: "Timeout" })

@@ -26,6 +26,7 @@ import {
   untilWaiting,
   workerOf
 } from "../../support/faults.js"
+import { mayBeLost } from "../../support/mayBeLost.js"
 import { needsLinux } from "../../support/needs.js"
 import { random } from "../../support/random.js"
 import { buildSteppedClock, steppedClock } from "../../support/steppedClock.js"
@@ -35,7 +36,6 @@ import type { Verdict } from "../soak/judge.js"
 import type { Loss, Turn } from "../soak/record.js"
 import { answersOf, turnsOf } from "../soak/record.js"
 import { heardOf, judged } from "./judged.js"
-import { mayBeLost } from "./mayBeLost.js"
 
 /** Long enough for a busy machine, but shorter than a clock step, so Redis refuses a command as late after a step. */
 const commandTimeout = ttl

@@ -19,9 +19,9 @@ import {
   untilWaiting
 } from "../../support/faults.js"
 import { longTtl } from "../../support/longTtl.js"
+import { mayBeLost } from "../../support/mayBeLost.js"
 import { allKeys } from "../../support/redisSpy.js"
 import { until } from "../../support/until.js"
-import { mayBeLost } from "./mayBeLost.js"
 
 /** The longest pause between two attempts to reconnect, 1.25 seconds, and the attempt. */
 const reconnect = 1_250 + slack

@@ -6,11 +6,11 @@ import { beforeEach } from "vitest"
 import { Dlock, RedisLayer } from "../../../src/index.js"
 import type { ServiceOptions } from "../../support/faults.js"
 import { atMost, nothingUnhandled, proxyTo, redis, redisWith, serve, slack, test, timed } from "../../support/faults.js"
+import { mayBeLost } from "../../support/mayBeLost.js"
 import { needsLinux } from "../../support/needs.js"
 import { serveCold, untilConnected } from "../../support/services.js"
 import { buildSteppedClock, steppedClock } from "../../support/steppedClock.js"
 import { until } from "../../support/until.js"
-import { mayBeLost } from "./mayBeLost.js"
 
 const ttl = 3_000
 const grace = 3_500

@@ -20,8 +20,8 @@ import {
   timed,
   untilWaiting
 } from "../../support/faults.js"
+import { mayBeLost } from "../../support/mayBeLost.js"
 import type { HealOptions } from "../../support/proxy.js"
-import { mayBeLost } from "./mayBeLost.js"
 
 /** Longer than the longest pause between two attempts to reconnect, which is 1.25 seconds. */
 const ttl = 1_500

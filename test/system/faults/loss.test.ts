@@ -19,7 +19,7 @@ import {
   ttl,
   untilWaiting
 } from "../../support/faults.js"
-import { mayBeLost } from "./mayBeLost.js"
+import { mayBeLost } from "../../support/mayBeLost.js"
 
 /** Runs an endless body under the lock. Reports when the body was interrupted, and with which error. */
 const holdUntilLost = ({ dlock }: Pick<Service, "dlock">, key: string) =>

@@ -20,10 +20,10 @@ import {
   timed,
   untilWaiting
 } from "../../support/faults.js"
+import { mayBeLost } from "../../support/mayBeLost.js"
 import type { Proxy } from "../../support/proxy.js"
 import { startProxy } from "../../support/proxy.js"
 import { until } from "../../support/until.js"
-import { mayBeLost } from "./mayBeLost.js"
 
 type Connect = (url: string, options?: { readonly retryStrategy?: () => number }) => Redis6
 

@@ -14,9 +14,9 @@ import {
   untilWaiting,
   workerOf
 } from "../../support/faults.js"
+import { mayBeLost } from "../../support/mayBeLost.js"
 import { until } from "../../support/until.js"
 import { monotonicMicros } from "../../support/workers.js"
-import { mayBeLost } from "./mayBeLost.js"
 
 const ttl = 1_200
 

@@ -3,7 +3,7 @@ import { assert } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import type { Dlock } from "../../../src/index.js"
-import { mayBeLost } from "./mayBeLost.js"
+import { mayBeLost } from "../../support/mayBeLost.js"
 
 /** The default grace lasts for one `ttl`, which must be longer than a failover takes. */
 export const options = { ttl: 3_000, commandTimeout: 2_000 }

@@ -4,7 +4,7 @@ import * as Effect from "effect/Effect"
 import { commandProxy } from "../../support/commandProxy.js"
 import type { ServiceOptions } from "../../support/faults.js"
 import { redis, serve, test, untilWaiting } from "../../support/faults.js"
-import { mayBeLost } from "../faults/mayBeLost.js"
+import { mayBeLost } from "../../support/mayBeLost.js"
 import { clustered, oneEndpoint } from "./topologies.js"
 
 const keysOf = (prefix: string) => Array.from({ length: 1_000 }, (_, i) => `${prefix}:${i}`)

@@ -12,11 +12,11 @@ import { promisify } from "node:util"
 import { Dlock } from "../../../src/index.js"
 import { slotOf } from "../../../src/internal/redis/driver/slots.js"
 import { clientOf, patience, serveCold, test } from "../../support/faults.js"
+import { mayBeLost } from "../../support/mayBeLost.js"
 import { untilFound, untilFree, untilWaiting } from "../../support/processes.js"
 import { ensureRedisServer } from "../../support/redisServer.js"
 import { findProgram } from "../../support/tools.js"
 import { until } from "../../support/until.js"
-import { mayBeLost } from "../faults/mayBeLost.js"
 import { clustered, moveSlots, stallSlot } from "./topologies.js"
 
 /** The first primary has its slot. */

@@ -75,6 +75,8 @@ const connectTo = (seeds: ReadonlyArray<Seed>) =>
   serveLogged("", {
     cluster: { nodes: seeds.map(({ host = "127.0.0.1", port }) => ({ host, port })) },
     ttl: 60_000,
+    // A grace would hide a request at the wrong server.
+    graceAfterRestart: 0,
     commandTimeout: 5_000
   })
 

@@ -1,5 +1,5 @@
 import * as Effect from "effect/Effect"
-import type { Lock } from "../../../src/index.js"
+import type { Lock } from "../../src/index.js"
 
 /** For a scoped lock that the test's fault takes away. Its loss neither interrupts the test nor fails its scope. */
 export const mayBeLost = <L extends Lock.Lease, E, R>(acquire: Effect.Effect<L, E, R>) =>
