@@ -2,22 +2,22 @@
  * Request coalescing for Effect's HTTP client and server: while one process waits for a response, identical requests of
  * all processes wait for the same response.
  *
- * {@link client} protects an upstream, {@link middleware} the routes of a server. Responses are not cached, unless you
- * set `keep`.
+ * {@link layer} and {@link client} protect an upstream, {@link middleware} the routes of a server. Responses are not
+ * cached, unless you set `keep`.
  *
  * `GET` and `HEAD` requests share a response if they have the same method, URL and headers. All headers count, except
  * {@link harmlessHeaders} and those in the option `ignore`. So two users, two tenants and two languages never share,
  * and two callers with the same token do. The option `vary` lists the headers that count instead. The
- * `FetchHttpClient.RequestInit` counts too. These requests are never shared:
+ * `FetchHttpClient.RequestInit` counts too, and on a server the client's address. A request to a loopback or link-local
+ * address, such as `localhost`, is shared only by processes with the same host name. These requests are never shared:
  *
  * - with a body, with `Range`, `Upgrade` or `Cache-Control: no-store`;
  * - with a user in the URL, `credentials: "include"`, your own `Fetch`, or an object in `RequestInit`, such as a
  *   `signal`, unless there is a `key`;
  * - with a parameter that is `Redacted` or named in Effect's `UrlParams.CurrentRedactedNames`, unless there is a `key`.
  *
- * Redis stores the response unchanged, and for a client also the URL with its query, which traces show too. Of the
- * headers, and of the URL on a server, Redis stores only a hash. If the URL of a client contains another secret, return
- * a hash from `key`, or `Option.none()` to leave the request unshared.
+ * Redis stores the response unchanged. The names of its keys, and the spans of this library, have only hashes of the
+ * URL, the headers, `identity` and the result of `key`.
  *
  * Some responses are for a single caller. The caller that sent the request gets such a response unchanged, and all
  * others send their own request:
@@ -27,9 +27,8 @@
  * - a 304 or a 412, if the other caller has different conditions;
  * - bodies over `maxBodyBytes`, and streams: `text/event-stream`, and bodies that do not end within `maxBodyTime`.
  *
- * After the layer's `fanout.maxRun`, a request is
- * cancelled, even a long poll, and its callers send their own, or fail under `onBackendError: "fail"`. A response that
- * its caller already has, such as a stream, is not cut off.
+ * After `maxRun`, a request is cancelled, even a long poll, and its callers send their own, or fail under
+ * `onBackendError: "fail"`. A response that its caller already has, such as a stream, is not cut off.
  *
  * This module has its own subpath, `effect-dlock/HttpFanout`, because no other module needs HTTP.
  *
@@ -50,12 +49,22 @@ import type { Dlock } from "./internal/api/tag.js"
 import * as internal from "./internal/http/httpFanout.js"
 
 /**
- * The options of {@link client} and {@link middleware}. All processes that share responses should use the same ones.
+ * The options of {@link layer}, {@link client} and {@link middleware}. All processes that share responses should use
+ * the same ones.
  *
  * @since 4.0.0
  * @category Models
  */
 export interface Options<Request> {
+  /**
+   * Says whose credentials are added where this module cannot see them, such as the cookies, token or certificate of
+   * the client that {@link client} wraps. Only requests with the same `identity` share a response, even with `key`. Use
+   * the name of the user or the account, or any constant if the client adds no credentials. {@link client} requires
+   * this option or `key`.
+   *
+   * @since 4.20.0
+   */
+  readonly identity?: string | undefined
   /**
    * Further request headers that do not affect the response, in addition to {@link harmlessHeaders}: names in any case,
    * or patterns for lower-case names. Ignoring a header that identifies the user gives one user's response to another.
@@ -73,8 +82,8 @@ export interface Options<Request> {
   readonly vary?: ReadonlyArray<string | RegExp> | undefined
   /**
    * Identifies a request of one method, instead of its URL and headers. It must contain everything that a response
-   * depends on, such as the host and the user. It also overrides the response's `Vary`, so prefer `vary`. Redis and
-   * traces store it unchanged. Return `Option.none()` to leave a request unshared.
+   * depends on, such as the host and the user. It also overrides the response's `Vary`, so prefer `vary`. Only its
+   * hash is stored. Return `Option.none()` to leave a request unshared.
    */
   readonly key?: ((request: Request) => string | Option.Option<string>) | undefined
   /**
@@ -103,8 +112,7 @@ export interface Options<Request> {
    *
    * A successful `PUT`, `POST`, `DELETE` or `PATCH` through a client or middleware with `keep` invalidates its URL in
    * all processes, unless Redis is down. Once it has returned, no new caller gets a response that was requested from
-   * that URL before, whatever its status and headers. Without `keep`, send `Cache-Control: no-store` to read your own
-   * write.
+   * that URL before, whatever its status and headers.
    */
   readonly keep?: Edition.DurationInput | undefined
   /** The size limit of a shared body. Larger bodies are not read into memory. Defaults to 524,288. */
@@ -125,8 +133,8 @@ export interface Options<Request> {
 }
 
 /**
- * The request headers that are ignored when requests are compared: connection headers, tracing headers,
- * and `Accept-Encoding`.
+ * The request headers that are ignored when requests are compared: connection headers, tracing headers and
+ * `Accept-Encoding`.
  *
  * A `Content-Length` of 0 does not count either. A response that names one of them in `Vary`, or is encoded, is shared
  * only by requests with the same value.
@@ -148,7 +156,11 @@ export interface RunOptions<Request> extends Options<Request> {
 
 /**
  * Replaces `FetchHttpClient.layer` with a client that shares responses, as {@link client} describes. It compares
- * requests with all that you add on top, such as cookies.
+ * requests as `fetch` gets them, including the cookies and tokens that you add on top, and the
+ * `FetchHttpClient.RequestInit` of the layer or the call. A `retry` that you add runs for each caller.
+ *
+ * **Gotchas**: with your own `FetchHttpClient.Fetch` it shares nothing, unless there is a `key`. If a global dispatcher
+ * or a patched `globalThis.fetch` adds credentials, set `identity`. For `onBackendError: "fail"`, use {@link client}.
  *
  * @example
  * ```ts
@@ -168,18 +180,21 @@ export const layer: (
   options?: RunOptions<HttpClientRequest.HttpClientRequest>
 ) => Layer.Layer<HttpClient.HttpClient, never, Dlock> = internal.layer
 
-/** Only clients with the same `identity` share responses. With `key`, that alone decides. */
-type Identified = { readonly identity: string } | { readonly key: object }
+/** The options of which {@link client} needs at least one. */
+type IdentityOrKey = { readonly identity: string } | { readonly key: object }
 
 /**
  * Returns a client that shares responses. Of all identical requests in all processes, only one at a time reaches the
- * upstream.
+ * upstream. It requires `identity` or `key`, so prefer {@link layer} if you use `fetch`.
  *
  * Each caller gets its own response with the same status, headers and body. Headers about the connection are left out,
  * and so are those about the encoding of a body that the client has decoded.
  *
  * Requests are compared as they are sent, after `HttpClient.mapRequest` and similar functions, whether you apply these
  * before or after. The query string is compared as written, because only the upstream knows whether its order matters.
+ *
+ * A client reads its own writes: once its `PUT`, `POST`, `DELETE` or `PATCH` has returned without an error status, it
+ * gets no response for that path that was requested before.
  *
  * Whatever you applied to the client before (`retry`, `filterStatus`, `followRedirects`) runs once for all callers. An
  * error status is a value, not an error. All callers share a client error: it has the same tag, reason and message, and
@@ -193,6 +208,16 @@ type Identified = { readonly identity: string } | { readonly key: object }
  * part was read keeps its connection until it is read or its scope closes. The `url` of a shared response is the
  * request's, even after `fetch` followed a redirect.
  *
+ * @example
+ * ```ts
+ * import { Effect } from "effect"
+ * import { HttpClient } from "effect/http"
+ * import * as HttpFanout from "effect-dlock/HttpFanout"
+ *
+ * // The wrapped client presents the certificate of the billing service.
+ * export const billing = Effect.flatMap(HttpClient.HttpClient, HttpFanout.client({ identity: "billing" }))
+ * ```
+ *
  * @see {@link middleware} for the routes of a server
  *
  * @since 4.0.0
@@ -200,13 +225,15 @@ type Identified = { readonly identity: string } | { readonly key: object }
  * @function
  */
 export const client: {
-  (options: RunOptions<HttpClientRequest.HttpClientRequest> & Identified): <
+  (options: RunOptions<HttpClientRequest.HttpClientRequest> & IdentityOrKey): <
     E extends HttpClientError.HttpClientError,
     R
   >(
     self: HttpClient.HttpClient.With<E, R>
   ) => Effect.Effect<HttpClient.HttpClient.With<HttpClientError.HttpClientError, R>, never, Dlock>
-  (options: Options<HttpClientRequest.HttpClientRequest> & Identified): <E extends HttpClientError.HttpClientError, R>(
+  (
+    options: Options<HttpClientRequest.HttpClientRequest> & IdentityOrKey
+  ): <E extends HttpClientError.HttpClientError, R>(
     self: HttpClient.HttpClient.With<E, R>
   ) => Effect.Effect<
     HttpClient.HttpClient.With<HttpClientError.HttpClientError | BackendError | FanoutError, R>,
@@ -233,8 +260,9 @@ export const client: {
  * What a route hides from the access log and the span stays hidden for all requests that share its response. A request
  * that is cancelled while it waits never reaches its route, so its path is logged as `/REDACTED`.
  *
- * Clients with different addresses share nothing, with or without a proxy, until you put `X-Forwarded-For`
- * into `ignore`, or set `vary`. Let `X-Forwarded-Host`, `-Port` and `-Proto` count, because they tell sites apart.
+ * Clients with different addresses share nothing, with or without a proxy, until you put `X-Forwarded-For` into
+ * `ignore`, or set `vary`. The same goes for `User-Agent`. Let `X-Forwarded-Host`, `-Port` and `-Proto` count, because
+ * they tell sites apart.
  *
  * **Gotchas**: if a handler uses more than the URL and the headers, such as a client certificate, put it into
  * `key`. As the middleware of `HttpServer.serve` it sees only responses, so clients see a failure, but its cause is
@@ -249,12 +277,12 @@ export const client: {
  * const report = Effect.delay(HttpServerResponse.json({ total: 42 }), "2 seconds")
  *
  * // This ignores cookies, so use it only for routes that give all users the same response.
- * const sharedByAll = HttpFanout.middleware({ ignore: ["cookie", "x-forwarded-for"], keep: "1 second" })
+ * const sharedByAll = HttpFanout.middleware({ ignore: ["cookie", "user-agent", "x-forwarded-for"], keep: "1 second" })
  *
  * export const ServerLive = HttpRouter.serve(HttpRouter.add("GET", "/report", sharedByAll(report)))
  * ```
  *
- * @see {@link client} for outgoing requests
+ * @see {@link layer} for outgoing requests
  *
  * @since 4.0.0
  * @category Combinators

@@ -9,7 +9,8 @@ declare const Deno: undefined | {
 const mayReadHostname = (): boolean =>
   typeof Deno === "undefined" || Deno.permissions.querySync?.({ name: "sys", kind: "hostname" }).state === "granted"
 
-export const hostName = (): string => mayReadHostname() ? hostname() : processName()
+/** Undefined if the runtime does not reveal it. */
+export const hostName = (): string | undefined => mayReadHostname() ? hostname() : undefined
 
 /** The host name, if the runtime reveals it, and the process id. */
 export const processName = (): string => `${mayReadHostname() ? `${hostname()} ` : ""}pid ${process.pid}`

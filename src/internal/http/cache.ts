@@ -31,7 +31,7 @@ export interface ShareableRequest {
   /** What the log shows instead of the id. */
   readonly logName: string
   /** The flight id under which the generation of its url is cached. */
-  readonly generationId: Effect.Effect<string>
+  readonly generationId: string
   readonly headers: Readonly<Record<string, string>>
   /** Whether this process creates the response itself, and does not request it from another server. */
   readonly isOrigin: boolean
@@ -72,18 +72,24 @@ const generationFor = (
     return Effect.map(dlock.fanout(generationId, start, options), (generation) => isKnown ? generation : undefined)
   })
 
-/** Starts a new generation, so that no process serves a response that was requested before. */
+/**
+ * Starts a new generation, so that no process serves a response that was requested before. Returns whether the store
+ * has it.
+ */
 export const invalidate = (
   dlock: Dlock.Service,
   settings: CacheSettings,
-  generationId: Effect.Effect<string>
-): Effect.Effect<void> =>
-  Effect.flatMap(generationId, (id) => generationFor("write", dlock, settings, id)).pipe(
+  generationId: string
+): Effect.Effect<boolean> =>
+  generationFor("write", dlock, settings, generationId).pipe(
     // It can join a read that is just starting a generation.
     Effect.repeat({ while: isUnwritten }),
-    Effect.asVoid,
+    Effect.map((generation) => generation !== undefined),
     Effect.catchCause((cause) =>
-      logWarning("Stored responses could not be invalidated, and can be sent until they are stale", cause)
+      Effect.as(
+        logWarning("Stored responses could not be invalidated, and can be sent until they are stale", cause),
+        false
+      )
     )
   )
 
@@ -173,7 +179,6 @@ class CachedRead<R> {
     private readonly request: ShareableRequest,
     private readonly job: Effect.Effect<Outcome.HttpOutcome, never, R>,
     private readonly arrivedAt: number,
-    private readonly generationId: string,
     private readonly generation: Fiber.Fiber<string | undefined, SharingError>
   ) {}
 
@@ -203,7 +208,7 @@ class CachedRead<R> {
   }
 
   private get storableJob(): Effect.Effect<Outcome.HttpOutcome, never, R> {
-    const { generation, generationId: mark, job, request, settings: { keepMillis } } = this
+    const { generation, job, request, settings: { keepMillis } } = this
     const onStart = () => this.hasRunJob = true
     return Effect.gen(function*() {
       onStart()
@@ -213,13 +218,13 @@ class CachedRead<R> {
       const requestedAt = yield* Clock.currentTimeMillis
       const outcome = yield* job
       const at = yield* Clock.currentTimeMillis
-      return toStorable(outcome, request, keepMillis, { requestedAt, at }, { mark, since })
+      return toStorable(outcome, request, keepMillis, { requestedAt, at }, { mark: request.generationId, since })
     })
   }
 
   /** With `key`, the response can belong to another url. */
   private currentGenerationOf({ mark }: Stored): Effect.Effect<string | undefined, SharingError> {
-    const { dlock, generation, generationId, settings } = this
+    const { dlock, generation, request: { generationId }, settings } = this
     return mark === generationId ? Fiber.join(generation) : generationFor("read", dlock, settings, mark)
   }
 
@@ -263,12 +268,11 @@ export const share = <R>(
   if (settings.keepMillis === 0) return joinFlight(dlock, request, job, settings.fanout)
   return Effect.gen(function*() {
     const arrivedAt = yield* Clock.currentTimeMillis
-    const generationId = yield* request.generationId
     // The generation is read while the response is requested, so a silent Redis delays a request only once.
     const generation = yield* Effect.forkChild(
-      Effect.interruptible(generationFor("read", dlock, settings, generationId))
+      Effect.interruptible(generationFor("read", dlock, settings, request.generationId))
     )
-    const { outcome } = new CachedRead(dlock, settings, request, job, arrivedAt, generationId, generation)
+    const { outcome } = new CachedRead(dlock, settings, request, job, arrivedAt, generation)
     // R82 (leftover work): the response can belong to another url, and then it has not waited for this generation.
     return yield* Effect.ensuring(outcome, Fiber.interrupt(generation))
   })

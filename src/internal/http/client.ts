@@ -14,8 +14,8 @@ import * as HttpClientResponse from "effect/http/HttpClientResponse"
 import * as Option from "effect/Option"
 import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
-import { hostName } from "../diagnostics/processName.js"
 import * as Body from "./body.js"
+import { hostFor } from "./loopback.js"
 import type { FlightId, RequestFacts } from "./request.js"
 import * as Outcome from "./storedResponse.js"
 import { notShared, type ProducedOutcome } from "./unshared.js"
@@ -27,7 +27,6 @@ type ClientResponse = HttpClientResponse.HttpClientResponse
 export const factsOf = (
   request: ClientRequest,
   key: RequestFacts["key"],
-  identity: string,
   services: Context.Context<never>
 ): Effect.Effect<RequestFacts> => {
   const init = Context.getOption(services, FetchHttpClient.RequestInit)
@@ -35,7 +34,6 @@ export const factsOf = (
   const { headers: added, ...others } = Option.getOrElse(init, (): globalThis.RequestInit => ({}))
   const fetchOptions = Object.entries(others).filter(([, value]) => value !== undefined).sort()
   const url = Edition.urlOf(request)
-  const host = onThisHost.test(url?.hostname ?? "") ? hostName() : ""
   const hasUser = url !== undefined && url.username + url.password !== ""
   // The url that is sent does not contain these.
   if (url) url.hash = url.username = url.password = ""
@@ -47,7 +45,8 @@ export const factsOf = (
       // SAFETY: the value is a record or an iterable of pairs. `fromInput` reads both, as Effect's own fetch client
       // does.
       : Headers.merge(Headers.fromInput(added as Headers.Input), request.headers),
-    fetchOptions: [...fetchOptions, ["from", [identity, host]]],
+    fetchOptions,
+    localHost: url && hostFor(url),
     hasBody: request.body._tag !== "Empty",
     isOpaque: hasSecret || hasUser || fetch !== globalThis.fetch ||
       others.credentials === "include" ||
@@ -55,9 +54,6 @@ export const factsOf = (
     key
   }))
 }
-
-/** Loopback and link-local addresses, which lead to another server on each host. */
-const onThisHost = /^(?:(?:.*\.)?localhost\.?|(?:127|169\.254|0)(?:\.\d+)+|\[::1?\])$/
 
 /** The request as it is sent. Its headers include those that the program adds through `fetch`. */
 export type SentRequest = Pick<ClientRequest, "method" | "headers">
@@ -78,11 +74,11 @@ export const produce = <E extends HttpClientError.HttpClientError, R>(
         ofError(error, request, isIgnoredHeader, limits))
   })
 
-/** Also invalidates the stored responses of the url, unless the server has refused the request. */
+/** Runs `onWrite` before the caller continues, unless the server has refused the request. */
 export const executeUnsafe = <E extends HttpClientError.HttpClientError, R>(
   execute: Effect.Effect<ClientResponse, E, R>,
-  invalidate: Effect.Effect<void>
-): Effect.Effect<ClientResponse, E, R> => Effect.onExit(execute, (exit) => isRefusal(exit) ? Effect.void : invalidate)
+  onWrite: Effect.Effect<void>
+): Effect.Effect<ClientResponse, E, R> => Effect.onExit(execute, (exit) => isRefusal(exit) ? Effect.void : onWrite)
 
 const isRefusal = (exit: Exit.Exit<ClientResponse, HttpClientError.HttpClientError>): boolean => {
   if (Exit.isSuccess(exit)) return exit.value.status >= 400
@@ -100,14 +96,14 @@ const ofResponse = (
   if (isUnshareable(response, isIgnoredHeader, maxBytes)) {
     return Effect.succeed(notShared(() => Effect.succeed(response)))
   }
-  return Effect.flatMap(bodyOf(response, limits), (body): Effect.Effect<Produced> => {
+  return Effect.map(bodyOf(response, limits), (body): Produced => {
     if (body._tag === "Long") {
       const { headers, status } = response
-      return Effect.succeed(notShared((close) => {
+      return notShared((close) => {
         const stream = Stream.toReadableStream(Stream.ensuring(body.stream, close))
         const web = new globalThis.Response(stream, { status, headers })
         return Effect.succeed(HttpClientResponse.fromWeb(response.request, web))
-      }))
+      })
     }
     return toOutcome(response, request, isIgnoredHeader, body.bytes)
   })
@@ -131,16 +127,15 @@ const toOutcome = (
   request: SentRequest,
   isIgnoredHeader: FlightId["isIgnoredHeader"],
   body: Uint8Array | null
-): Effect.Effect<{ readonly outcome: Outcome.StoredResponse }> =>
-  Effect.map(Outcome.variants({ headers, status }, request.headers, isIgnoredHeader), (vary) => ({
-    outcome: {
-      _tag: "Response",
-      status,
-      headers: Outcome.endToEnd(body === null ? headers : headersForBody(headers, body)),
-      body,
-      vary
-    }
-  }))
+): { readonly outcome: Outcome.StoredResponse } => ({
+  outcome: {
+    _tag: "Response",
+    status,
+    headers: Outcome.endToEnd(body === null ? headers : headersForBody(headers, body)),
+    body,
+    vary: Outcome.variants({ headers, status }, request.headers, isIgnoredHeader)
+  }
+})
 
 const ofError = (
   error: HttpClientError.HttpClientError,
@@ -160,7 +155,7 @@ const ofError = (
   if (isUnshareable(response, isIgnoredHeader, Infinity)) return Effect.succeed(notShared(() => Effect.fail(error)))
   const shared: Effect.Effect<Produced, never, Scope.Scope> = Effect.catch(
     reason === "StatusCode" ? ofResponse(response, request, isIgnoredHeader, limits) : Effect.fail(error),
-    () => toOutcome(response, request, isIgnoredHeader, null)
+    () => Effect.succeed(toOutcome(response, request, isIgnoredHeader, null))
   )
   return Effect.map(shared, ({ live, outcome }): Produced =>
     outcome._tag === "Response"
@@ -214,19 +209,15 @@ export const replay = (
     case "Alone":
       return Effect.succeedNone
     case "Response":
-      return Effect.map(
-        Outcome.matchesVary(outcome, headers),
-        (matches) => matches ? Option.some(toResponse(request, outcome)) : Option.none()
-      )
+      return Outcome.matchesVary(outcome, headers)
+        ? Effect.succeed(Option.some(toResponse(request, outcome)))
+        : Effect.succeedNone
     case "RequestError":
       return Effect.fail(Edition.requestError(request, outcome.reason, detailsFrom(outcome)))
     case "ResponseError": {
-      const { reason } = outcome
-      return Effect.flatMap(Outcome.matchesVary(outcome.response, headers), (matches) => {
-        if (!matches) return Effect.succeedNone
-        const response = toResponse(request, outcome.response)
-        return Effect.fail(Edition.responseError(request, response, reason, detailsFrom(outcome)))
-      })
+      if (!Outcome.matchesVary(outcome.response, headers)) return Effect.succeedNone
+      const response = toResponse(request, outcome.response)
+      return Effect.fail(Edition.responseError(request, response, outcome.reason, detailsFrom(outcome)))
     }
   }
 }

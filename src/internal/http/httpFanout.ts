@@ -1,5 +1,6 @@
 /** Connects HTTP to `fanout`: each request that can share its response joins a flight. */
 import * as Edition from "#http-edition"
+import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
@@ -29,17 +30,21 @@ import * as Server from "./server.js"
 import * as Outcome from "./storedResponse.js"
 import { type ProducedOutcome, UnsharedResponse } from "./unshared.js"
 
+type ClientRequest = HttpClientRequest.HttpClientRequest
 type ServerRequest = HttpServerRequest.HttpServerRequest
 
 interface HttpSettings<Req> extends Cache.CacheSettings {
+  readonly identity: string | undefined
   readonly ignored: Request.Ignored
   readonly key: HttpFanout.Options<Req>["key"]
   readonly limits: Limits
+  /** The layer's `maxRun` is not known here, so its default stands in for it. */
+  readonly maxRunMillis: number
 }
 
 export const harmlessHeaders = Request.harmless
 
-const defaults = { maxBodyBytes: 524_288, maxBodyTime: "5 seconds" } as const
+const defaults = { maxBodyBytes: 524_288, maxBodyTime: "5 seconds", maxRunMillis: 300_000 } as const
 
 /** A cache obeys these request headers itself. */
 const cacheHeaders = ["cache-control", "pragma"]
@@ -51,20 +56,29 @@ const overheadBytes = 131_072
 const maxBodyBytesMax = (Options.payloadBytesMax - overheadBytes) / 4 * 3
 
 const decode = <Req>(options: HttpFanout.Options<Req>): HttpSettings<Req> => {
-  const { ignore = [], keep, key, maxRun, onBackendError = "run", ttl, vary } = options
+  const { identity, ignore = [], keep, key, maxRun, onBackendError = "run", ttl, vary } = options
   const maxBytes = Options.payloadBytes("maxBodyBytes", options.maxBodyBytes ?? defaults.maxBodyBytes, maxBodyBytesMax)
   const maxMillis = Options.finiteMillis("maxBodyTime", options.maxBodyTime ?? defaults.maxBodyTime)
   const maxPayloadBytes = Math.ceil(maxBytes / 3) * 4 + overheadBytes
   const fanout = { ttl, maxRun, onBackendError, maxPayloadBytes }
   // This refuses invalid options now, and not at the first request.
-  Options.decodeFanout(fanout, { ttlMillis: maxMillis, maxPayloadBytes })
+  const { maxRunMillis } = Options.decodeFanout(fanout, {
+    ttlMillis: maxMillis,
+    maxPayloadBytes,
+    maxRunMillis: defaults.maxRunMillis
+  })
+  if (identity !== undefined && (typeof identity !== "string" || identity === "")) {
+    throw Options.invalid("identity", "a string that is not empty", identity)
+  }
   const keepMillis = Options.cacheMillis("keep", keep)
   const byKey = Options.requestKey("key", key)
   const ignored = [...Options.headerNames("ignore", ignore), ...keepMillis > 0 ? cacheHeaders : []]
   return {
+    identity,
     ignored: Request.ignoring(ignored, vary === undefined ? undefined : Options.headerNames("vary", vary)),
     key: byKey,
     limits: { maxBytes, maxTime: Duration.millis(maxMillis) },
+    maxRunMillis,
     keepMillis,
     fanout: { ...fanout, schema: Outcome.schema }
   }
@@ -121,70 +135,112 @@ const needsIdentity = "effect-dlock: `HttpFanout.client` cannot see the cookies,
   "client adds. Use `HttpFanout.layer`, or say whose they are with the option `identity`"
 
 /** Nothing lies between this client and `fetch`, so it sees each request as it is sent. */
-export const layer = (options?: HttpFanout.RunOptions<HttpClientRequest.HttpClientRequest>) =>
-  HttpClient.layerMergedContext(Effect.provide(
-    Effect.flatMap(HttpClient.HttpClient, (fetch) => {
-      const shared = client({ ...options, identity: "FetchHttpClient", onBackendError: "run" })(fetch)
-      // SAFETY: with `onBackendError: "run"` only the errors of a client come.
-      return shared as Effect.Effect<HttpClient.HttpClient, never, Tag>
-    }),
-    // One that is built elsewhere has the `RequestInit` and the `Fetch` of that place.
-    Layer.fresh(FetchHttpClient.layer)
-  ))
+export const layer = (
+  options: HttpFanout.RunOptions<ClientRequest> = {}
+): Layer.Layer<HttpClient.HttpClient, never, Tag> => {
+  const shared = Effect.gen(function*() {
+    const settings = decode(options)
+    const { onBackendError } = settings.fanout
+    if (onBackendError !== "run") {
+      throw Options.invalid("onBackendError", `"run" in \`HttpFanout.layer\``, onBackendError)
+    }
+    const client = yield* wrap(yield* HttpClient.HttpClient, settings, yield* Effect.context<never>())
+    // SAFETY: with `onBackendError: "run"` only the errors of a client come.
+    return client as HttpClient.HttpClient
+  })
+  // A memoized one would have the `RequestInit` and the `Fetch` of the place where it was built first.
+  return Layer.provide(Layer.effect(HttpClient.HttpClient, shared), Layer.fresh(FetchHttpClient.layer))
+}
 
 export const client =
-  (options: HttpFanout.Options<HttpClientRequest.HttpClientRequest> & { readonly identity?: string } = {}) =>
-  <E extends HttpClientError.HttpClientError, R>(
-    self: HttpClient.HttpClient.With<E, R>
-  ): Effect.Effect<
-    HttpClient.HttpClient.With<HttpClientError.HttpClientError | BackendError | FanoutError, R>,
-    never,
-    Tag
-  > =>
-    Effect.flatMap(Effect.zip(Tag, Edition.Internals.senderOf(self)), ([dlock, send]) => {
-      const { identity = "", key } = options
-      if (typeof identity !== "string" || identity === "" && key === undefined) throw new TypeError(needsIdentity)
+  (options: HttpFanout.Options<ClientRequest> = {}) =>
+  <E extends HttpClientError.HttpClientError, R>(self: HttpClient.HttpClient.With<E, R>): Wrapped<R> =>
+    Effect.suspend(() => {
       const settings = decode(options)
-      const namespace = settings.keepMillis > 0 ? "http-client/3" : "http-client/2"
-      const ownWrites = new OwnWrites()
-      return Effect.succeed(HttpClient.transform(self, (alone, request) => {
-        const prepared = Effect.gen(function*() {
-          const facts = yield* Client.factsOf(request, settings.key?.(request), identity, yield* Effect.context())
-          const scope = Option.getOrUndefined(yield* Effect.serviceOption(Scope.Scope))
-          return { facts, scope, shared: yield* shareUnlessNested(namespace, facts, settings.ignored) }
-        })
-        return Effect.flatMap(prepared, ({ facts, scope, shared }) => {
-          const generationId = Request.generationIdOf(namespace, facts)
-          if (Option.isNone(shared) || send === undefined) {
-            const onWrite = settings.keepMillis > 0
-              ? Cache.invalidate(dlock, settings, generationId)
-              : ownWrites.add(facts)
-            return Request.isUnsafe(facts) ? Client.executeUnsafe(alone, onWrite) : alone
-          }
-          const logName = Request.logNameOf(namespace, facts)
-          const sent = { method: request.method, headers: facts.headers }
-          const id = shared.value.id + ownWrites.markOf(facts)
-          return joinFlight<
-            HttpClientResponse.HttpClientResponse,
-            HttpClientError.HttpClientError,
-            R,
-            HttpClientRequest.HttpClientRequest
-          >(dlock, settings, { id, logName, generationId, headers: facts.headers, isOrigin: false }, {
+      const { identity, key } = settings
+      if (identity !== undefined) return wrap(self, settings)
+      if (key === undefined) throw new TypeError(needsIdentity)
+      // A `key` that reads a missing header returns undefined, and then nothing says whose request it is.
+      return wrap(self, { ...settings, key: (request) => key(request) ?? Option.none() })
+    })
+
+type Wrapped<R> = Effect.Effect<
+  HttpClient.HttpClient.With<HttpClientError.HttpClientError | BackendError | FanoutError, R>,
+  never,
+  Tag
+>
+
+/** `built` has the services that `self` adds to those of each call, if they are known. */
+const wrap = <E extends HttpClientError.HttpClientError, R>(
+  self: HttpClient.HttpClient.With<E, R>,
+  settings: HttpSettings<ClientRequest>,
+  built?: Context.Context<never>
+): Wrapped<R> =>
+  Effect.zipWith(Tag, Edition.Internals.senderOf(self), (dlock, send) => {
+    const namespace = settings.keepMillis > 0 ? "http-client/3" : "http-client/2"
+    const ownWrites = new OwnWrites(settings.maxRunMillis + settings.keepMillis)
+
+    const identify = (request: ClientRequest, services: Context.Context<never>) =>
+      Effect.gen(function*() {
+        const facts = yield* Client.factsOf(request, settings.key?.(request), services)
+        const generationId = Request.generationIdOf(namespace, facts)
+        const mark = ownWrites.markOf(facts, generationId, yield* Clock.currentTimeMillis)
+        return { facts, generationId, shared: yield* shareUnlessNested(namespace, facts, settings, mark) }
+      })
+
+    // Only this step gets the layer's services. They include its scope, which must not be taken for the caller's.
+    const prepare = (request: ClientRequest, own: Context.Context<never>) => {
+      if (built === undefined) return identify(request, own)
+      const services = Context.merge(built, own)
+      return Effect.provide(identify(request, services), services)
+    }
+
+    const invalidate = (generationId: string): Effect.Effect<string | undefined> =>
+      settings.keepMillis === 0
+        ? Effect.succeed(undefined)
+        : Effect.map(Cache.invalidate(dlock, settings, generationId), (isDone) => isDone ? generationId : undefined)
+
+    return HttpClient.transform(self, (alone, request) =>
+      Effect.gen(function*() {
+        const own = yield* Effect.context<never>()
+        const { facts, generationId, shared } = yield* prepare(request, own)
+        if (Request.isUnsafe(facts)) {
+          return yield* Client.executeUnsafe(alone, ownWrites.add(facts, invalidate(generationId)))
+        }
+        if (Option.isNone(shared) || send === undefined) return yield* alone
+        const scope = Option.getOrUndefined(Context.getOption(own, Scope.Scope))
+        const logName = Request.logNameOf(namespace, facts)
+        const sent = { method: request.method, headers: facts.headers }
+        return yield* joinFlight<
+          HttpClientResponse.HttpClientResponse,
+          HttpClientError.HttpClientError,
+          R,
+          ClientRequest
+        >(
+          dlock,
+          settings,
+          { id: shared.value.id, logName, generationId, headers: facts.headers, isOrigin: false },
+          {
             produce: Client.produce(Edition.sendOutside(scope, send, request), sent, shared.value, settings.limits),
             replay: (outcome) => Client.replay(request, sent, outcome),
             alone,
             isInterruptible: false
-          })
-        })
+          }
+        )
       }))
-    })
+  })
 
-const shareUnlessNested = (namespace: Request.Namespace, facts: Request.RequestFacts, ignored: Request.Ignored) =>
-  Effect.zipWith(
-    Request.share(namespace, facts, ignored),
-    enclosingJobs,
-    (shared, ids) => Option.filter(shared, ({ id }) => !ids.includes(id))
-  )
+const shareUnlessNested = <Req>(
+  namespace: Request.Namespace,
+  facts: Request.RequestFacts,
+  { identity, ignored }: HttpSettings<Req>,
+  mark = ""
+): Effect.Effect<Option.Option<Request.FlightId>> =>
+  Effect.zipWith(Request.share(namespace, facts, ignored, identity), enclosingJobs, (shared, ids) =>
+    shared.pipe(
+      Option.map((flight) => ({ ...flight, id: flight.id + mark })),
+      Option.filter(({ id }) => !ids.includes(id))
+    ))
 
 // ---------------------------------------------------------------------------------------------------------- middleware
 
@@ -205,11 +261,11 @@ const handle = <E, R>(
   return Effect.gen(function*() {
     const request = yield* HttpServerRequest.HttpServerRequest
     const facts = yield* Server.factsOf(request, settings.key?.(request))
-    const shared = yield* shareUnlessNested(namespace, facts, settings.ignored)
+    const shared = yield* shareUnlessNested(namespace, facts, settings)
     const generationId = Request.generationIdOf(namespace, facts)
     if (Option.isNone(shared) || !(yield* Edition.Internals.canShareHandlers)) {
       return yield* settings.keepMillis > 0 && Request.isUnsafe(facts)
-        ? Server.respondUnsafe(app, Cache.invalidate(yield* Tag, settings, generationId))
+        ? Server.respondUnsafe(app, Effect.asVoid(Cache.invalidate(yield* Tag, settings, generationId)))
         : app
     }
     let hasReachedApp = false
@@ -224,7 +280,7 @@ const handle = <E, R>(
       { id: shared.value.id, logName, generationId, headers: request.headers, isOrigin: true },
       {
         produce: Server.produce(handler, request, shared.value, settings.limits),
-        replay: (outcome) => Server.replay(request, outcome),
+        replay: (outcome) => Effect.succeed(Server.replay(request, outcome)),
         alone: Effect.map(handler, (response) => ({ response, served: false, redaction: undefined })),
         // The platform runs middleware uninterruptibly. A request that waits for another one can stop anyway.
         isInterruptible: true

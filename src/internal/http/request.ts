@@ -14,10 +14,14 @@ export interface RequestFacts {
   readonly headers: Headers.Headers
   /** The other options of `fetch` that affect the response, in a fixed order. */
   readonly fetchOptions: ReadonlyArray<readonly [string, unknown]>
+  /** The address of a server's client. It counts whenever `X-Forwarded-For` does, which has it behind a proxy. */
+  readonly remoteAddress?: string | undefined
+  /** This host, if the url leads to another server on each host. */
+  readonly localHost?: string | undefined
   readonly hasBody: boolean
   /**
-   * Whether the request contains something that cannot be compared or stored: a secret in the url, cookies that are
-   * added later, or an object of the program.
+   * Whether the request contains something that cannot be compared, or that makes its response private: a secret in
+   * the url, credentials that are added later, or an object of the program.
    */
   readonly isOpaque: boolean
   /** The result of the option `key`. */
@@ -146,47 +150,54 @@ const safe = new Set(["GET", "HEAD", "OPTIONS", "TRACE"])
 /** Whether the request can change what its url returns. */
 export const isUnsafe = ({ method }: RequestFacts): boolean => !safe.has(method)
 
+export const pathOf = (url: string): string => url.replace(/\?.*/s, "")
+
 /**
  * The id of a url's cache generation (see `cache.ts`). With `key`, requests with different queries can share
- * a response, so the query does not count.
+ * a response, so the query does not count. Nothing else counts, so that a write invalidates the responses of all
+ * identities and all releases.
  */
-export const generationIdOf = (namespace: Namespace, { key, url = "" }: RequestFacts): Effect.Effect<string> =>
-  Effect.map(
-    Effect.suspend(() => sha256(key === undefined ? url : url.replace(/\?.*/s, ""))),
-    (hash) => `${namespace}/mark ${hash}`
-  )
+export const generationIdOf = (namespace: Namespace, { key, url = "" }: RequestFacts): string =>
+  `${namespace}/mark ${sha256(key === undefined ? url : pathOf(url))}`
 
-/** The beginning of a request's id. Any part of the url or the key that follows it can be a secret. */
+/** The beginning of a request's id, without the hashes. */
 export const logNameOf = (namespace: Namespace, { key, method }: RequestFacts): string =>
   `${namespace}${key === undefined ? "" : "/key"} ${method} …`
 
-/** The id of a request that can share its response. `None` for all others. */
+/**
+ * The id of a request that can share its response. `None` for all others. Ids are visible in Redis and in traces, and
+ * any part of a request can be a secret, so an id has only hashes.
+ */
 export const share = (
   namespace: Namespace,
   request: RequestFacts,
-  ignored: Ignored
+  ignored: Ignored,
+  identity?: string
 ): Effect.Effect<Option.Option<FlightId>> => {
-  const { isOpaque, key, method, url } = request
+  const { isOpaque, key, localHost, method, remoteAddress, url } = request
   if (!isShareable(request) || url === undefined) return Effect.succeedNone
-  // Ids are visible in Redis and in traces. A url, a key and a header can be secrets, so an id has only their hashes.
+  const idOf = (prefix: string, ...parts: ReadonlyArray<string | undefined>) =>
+    [prefix, method, ...parts.flatMap((part) => part === undefined ? [] : sha256(part))].join(" ")
   if (key !== undefined) {
-    const idOf = (hash: string): FlightId => ({ id: `${namespace}/key ${method} ${hash}`, isIgnoredHeader: undefined })
-    const chosen = typeof key === "string" ? Option.some(key) : key
-    return Effect.transposeOption(Option.map(chosen, (chosen) => Effect.map(sha256(chosen), idOf)))
+    return Effect.succeed(Option.map(typeof key === "string" ? Option.some(key) : key, (chosen) => ({
+      id: idOf(`${namespace}/key`, chosen, senderOf({ identity, localHost })),
+      isIgnoredHeader: undefined
+    })))
   }
   if (isOpaque) return Effect.succeedNone
-  const variant = variantOf(request, ignored)
-  const shared = Effect.map(
-    Effect.forEach(variant === undefined ? [url] : [url, variant], sha256),
-    (hashes) => Option.some({ id: [namespace, method, ...hashes].join(" "), isIgnoredHeader: ignored.has })
-  )
-  return Effect.flatMap(
+  const address = ignored.has("x-forwarded-for") ? undefined : remoteAddress
+  const id = idOf(namespace, url, variantOf(request, ignored), senderOf({ identity, localHost, address }))
+  return Effect.map(
     hasUndeclaredHeader(request.headers, ignored),
-    (hasUndeclaredHeader) => hasUndeclaredHeader ? Effect.succeedNone : shared
+    (isUndeclared) => isUndeclared ? Option.none() : Option.some({ id, isIgnoredHeader: ignored.has })
   )
 }
 
-/** Everything that distinguishes the request from others with the same url. */
+/** Who sends a request, apart from its headers. Undefined if nothing tells senders apart. */
+const senderOf = (traits: Readonly<Record<string, string | undefined>>): string | undefined =>
+  Object.values(traits).every((trait) => trait === undefined) ? undefined : JSON.stringify(traits)
+
+/** The headers and options that distinguish the request from others with the same url. */
 const variantOf = ({ fetchOptions, headers }: RequestFacts, { has, fingerprint }: Ignored): string | undefined => {
   const relevant = Object.entries(headers)
     .filter(([name, value]) => !has(name) && !(name === "content-length" && value === "0"))
@@ -197,11 +208,11 @@ const variantOf = ({ fetchOptions, headers }: RequestFacts, { has, fingerprint }
 }
 
 /** The value of a header that is not part of the id. A value that could be secret is hashed. */
-export const valueOf = (headers: Readonly<Record<string, string>>, name: string): Effect.Effect<string | null> => {
+export const valueOf = (headers: Readonly<Record<string, string>>, name: string): string | null => {
   const value = headers[name]
-  return value === undefined || isHarmless(name) ? Effect.succeed(value ?? null) : sha256(value)
+  return value === undefined || isHarmless(name) ? value ?? null : sha256(value)
 }
 
-/** Synchronous, because `TestClock` does not wait for a promise. */
-const sha256 = (text: string): Effect.Effect<string> =>
-  Effect.sync(() => `sha256:${createHash("sha256").update(JSON.stringify(text)).digest("hex")}`)
+/** Not `crypto.subtle`, which queues behind password checks and other work in Node's thread pool. */
+export const sha256 = (text: string): string =>
+  `sha256:${createHash("sha256").update(JSON.stringify(text)).digest("hex")}`

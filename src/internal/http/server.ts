@@ -42,14 +42,13 @@ export const factsOf = (request: ServerRequest, key: RequestFacts["key"]): Effec
   const { method, originalUrl } = request
   const { host = "", ...others } = request.headers
   const isPath = originalUrl.startsWith("/")
-  // A handler can admit clients by their address, so that counts as it does behind a proxy.
-  const addresses = [others["x-forwarded-for"], Option.getOrUndefined(request.remoteAddress)].join()
-  const headers = Headers.fromInput({ ...isPath ? others : request.headers, "x-forwarded-for": addresses })
+  const headers = isPath ? Headers.fromInput(others) : request.headers
   return Effect.map(Edition.hasSecret(originalUrl), (hasSecret) => ({
     method,
     url: !isPath ? originalUrl : isHost(host) ? `//${host}${originalUrl}` : undefined,
     headers,
     fetchOptions: [],
+    remoteAddress: Option.getOrUndefined(request.remoteAddress),
     hasBody: headers["transfer-encoding"] !== undefined || Number(headers["content-length"] ?? 0) > 0,
     isOpaque: hasSecret || /^\w+:\/\/[^/?#]*@/.test(originalUrl),
     key
@@ -140,10 +139,10 @@ export const produce = <E, R>(
             notShared(() => Effect.succeed({ ...result, response: HttpServerResponse.setBody(response, body) }))
           )
         }
-        return toOutcome(result, request, isIgnoredHeader, body?.bytes ?? null)
+        return Effect.succeed(toOutcome(result, request, isIgnoredHeader, body?.bytes ?? null))
       }),
       (cause) =>
-        Effect.flatMap(ofCause(cause), (response) => toOutcome({ ...result, response }, request, isIgnoredHeader, null))
+        Effect.map(ofCause(cause), (response) => toOutcome({ ...result, response }, request, isIgnoredHeader, null))
     )
   })
 
@@ -177,29 +176,24 @@ const toOutcome = (
   request: ServerRequest,
   isIgnoredHeader: FlightId["isIgnoredHeader"],
   body: Uint8Array | null
-): Effect.Effect<{ readonly outcome: Outcome.StoredResponse }> =>
-  Effect.map(Outcome.variants(response, request.headers, isIgnoredHeader), (vary) => ({
-    outcome: {
-      _tag: "Response",
-      status: response.status,
-      ...response.statusText === undefined ? {} : { statusText: response.statusText },
-      headers: Outcome.endToEnd(response.headers),
-      body,
-      vary,
-      ...served ? { served } : {},
-      ...redaction && { redaction }
-    }
-  }))
+): { readonly outcome: Outcome.StoredResponse } => ({
+  outcome: {
+    _tag: "Response",
+    status: response.status,
+    ...response.statusText === undefined ? {} : { statusText: response.statusText },
+    headers: Outcome.endToEnd(response.headers),
+    body,
+    vary: Outcome.variants(response, request.headers, isIgnoredHeader),
+    ...served ? { served } : {},
+    ...redaction && { redaction }
+  }
+})
 
 /** Turns the outcome into the response for one request. Returns `None` if it does not fit the request. */
-export const replay = (
-  request: ServerRequest,
-  outcome: Outcome.HttpOutcome
-): Effect.Effect<Option.Option<HandlerResult>> =>
-  outcome._tag !== "Response" ? Effect.succeedNone : Effect.map(
-    Outcome.matchesVary(outcome, request.headers),
-    (matches) => matches ? Option.some(toResult(outcome)) : Option.none()
-  )
+export const replay = (request: ServerRequest, outcome: Outcome.HttpOutcome): Option.Option<HandlerResult> =>
+  outcome._tag === "Response" && Outcome.matchesVary(outcome, request.headers)
+    ? Option.some(toResult(outcome))
+    : Option.none()
 
 const toResult = (outcome: Outcome.StoredResponse): HandlerResult => {
   const { body, headers: pairs, redaction, served = false, status, statusText } = outcome

@@ -168,18 +168,15 @@ export const variants = (
   { headers, status }: { readonly headers: Headers; readonly status: number },
   request: Headers,
   isIgnoredHeader: FlightId["isIgnoredHeader"]
-): Effect.Effect<StoredResponse["vary"]> => {
+): StoredResponse["vary"] => {
   // A server that encodes a body has chosen the encoding, even without a `Vary` header.
   const encoding = headers["content-encoding"] === undefined ? [] : ["accept-encoding"]
   const ignored = [...listed(headers["vary"]), ...encoding].filter((name) => isIgnoredHeader?.(name))
   // These statuses only answer a request's conditions, so not even a `key` makes them fit other requests.
   const names = new Set(status === 304 || status === 412 ? [...ignored, ...conditions] : ignored)
-  return Effect.forEach(names, (name) => Effect.map(valueOf(request, name), (value) => [name, value] as const))
+  return Array.from(names, (name) => [name, valueOf(request, name)] as const)
 }
 
 /** Whether the request has the same values for the headers on which the response varies. */
-export const matchesVary = ({ vary }: StoredResponse, request: Headers): Effect.Effect<boolean> =>
-  Effect.map(
-    Effect.forEach(vary, ([name, value]) => Effect.map(valueOf(request, name), (own) => own === value)),
-    (same) => !same.includes(false)
-  )
+export const matchesVary = ({ vary }: StoredResponse, request: Headers): boolean =>
+  vary.every(([name, value]) => valueOf(request, name) === value)

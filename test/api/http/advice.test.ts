@@ -62,7 +62,13 @@ describe("the server listings behind a proxy", () => {
           const sites = ["a", "b", "a", "b"]
           const asking = yield* Effect.forkChild(Effect.forEach(
             sites,
-            (site, client) => ask({ [name]: site, "x-forwarded-for": `192.0.2.${client}`, cookie: `id=${client}` }),
+            (site, client) =>
+              ask({
+                [name]: site,
+                "x-forwarded-for": `192.0.2.${client}`,
+                "user-agent": `browser ${client}`,
+                cookie: `id=${client}`
+              }),
             { concurrency: "unbounded" }
           ))
           yield* takePart(seen, 4, 1)
@@ -118,7 +124,7 @@ describe("a response with `Vary`", () => {
 
 describe("`Cache-Control: no-store`", () => {
   const reads = [
-    ["Without it and without `keep`, a read can join a request from before a write", {}, "old"],
+    ["Without it and without `keep`, a read of a route can join a request from before a write", {}, "old"],
     ["With it, a read sees the write before it", { "cache-control": "no-store" }, "new"]
   ] as const
 

@@ -32,7 +32,11 @@ it.for(
     )
     const clientOf = async (name: string) =>
       world.run(
-        Effect.provideService(HttpFanout.client({ identity: "test", keep: "1 minute" })(origin), Dlock.Dlock, await world.process(name))
+        Effect.provideService(
+          HttpFanout.client({ identity: "test", keep: "1 minute" })(origin),
+          Dlock.Dlock,
+          await world.process(name)
+        )
       )
     const clients = [await clientOf("a"), await clientOf("b")] as const
 

@@ -111,11 +111,11 @@ const clients = (world: World, says: Says, options: Options = {}) =>
       Effect.runFork(Effect.andThen(sent, Effect.sync(() => response.writeHead(status, headers).end(text))))
     }, true)
     const plain = yield* bare
-    const guarded = yield* Effect.forEach(services, (dlock) =>
-      HttpFanout.client({ identity: "test", ...withKey(options, ({ url }: HttpClientRequest.HttpClientRequest) =>
-        url) })(plain).pipe(
-          Effect.provideService(Dlock.Dlock, dlock)
-        ))
+    const shared = HttpFanout.client({
+      ...withKey(options, ({ url }: HttpClientRequest.HttpClientRequest) => url),
+      identity: "test"
+    })(plain)
+    const guarded = yield* Effect.forEach(services, (dlock) => Effect.provideService(shared, Dlock.Dlock, dlock))
     const site: Site = {
       ask: ({ headers = {}, method = "GET", path = "/", process = 0 } = {}) =>
         guarded[process]!.execute(HttpClientRequest.make(method)(upstream.url + path, { headers })).pipe(
@@ -128,8 +128,7 @@ const clients = (world: World, says: Says, options: Options = {}) =>
           ),
           Effect.orDie
         ),
-      runs: () =>
-        runs,
+      runs: () => runs,
       followed: followed(services, seen),
       joins: joins(seen)
     }

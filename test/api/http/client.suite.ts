@@ -16,6 +16,7 @@ import * as Stream from "effect/Stream"
 import * as zlib from "node:zlib"
 import * as HttpFanout from "../../../src/HttpFanout.js"
 import { Dlock } from "../../../src/index.js"
+import { sha256 } from "../../../src/internal/http/request.js"
 import { until } from "../../support/until.js"
 import type { Seen, World } from "./processes.js"
 import { processes, takePart } from "./processes.js"
@@ -51,7 +52,8 @@ const twoClients = (
     const plain = yield* base
     const clients = yield* Effect.forEach(
       services,
-      (dlock) => HttpFanout.client({ identity: "test", ...options })(plain).pipe(Effect.provideService(Dlock.Dlock, dlock))
+      (dlock) =>
+        HttpFanout.client({ ...options, identity: "test" })(plain).pipe(Effect.provideService(Dlock.Dlock, dlock))
     )
     const [a, b] = clients as [HttpClient.HttpClient, HttpClient.HttpClient]
     return { a, b, seen }
@@ -104,6 +106,7 @@ const tellingApart = [
   "X-Api-Key",
   "X-Tenant-Id",
   "X-Forwarded-For",
+  "User-Agent",
   "Accept",
   "If-None-Match",
   "Cache-Control",
@@ -276,7 +279,7 @@ export const clientSuite = (world: World) => {
         assert.strictEqual(upstream.requests.length, 3)
       }))
 
-    test("The id of a flight contains the full url, including the parts that the client adds", () =>
+    test("The id of a flight has the hash of the full url, including the parts that the client adds", () =>
       Effect.gen(function*() {
         const { services, seen } = yield* processes(world, 1)
         const upstream = yield* listen((_, response) => void response.end(), true)
@@ -287,7 +290,7 @@ export const clientSuite = (world: World) => {
         )
         yield* client.get("/before")
         assert.deepStrictEqual(upstream.requests, ["GET /before/after"])
-        assert.include(seen.ids[0], `${upstream.url}/before/after`)
+        assert.include(seen.ids[0], sha256(`${upstream.url}/before/after`))
       }))
 
     test("a client that was guarded twice does not wait for itself", () =>
@@ -408,7 +411,7 @@ export const clientSuite = (world: World) => {
       Effect.gen(function*() {
         const clients = yield* twoClients(world)
         const upstream = yield* listen((request) => void request.socket.destroy())
-        const other = get(upstream.url).pipe(setHeader("user-agent", "other"))
+        const other = get(upstream.url).pipe(setHeader("x-request-id", "other"))
         const fibers = yield* together(clients, upstream, get(upstream.url), [other])
         for (const [i, fiber] of fibers.entries()) {
           const error = yield* Effect.flip(Fiber.join(fiber))
@@ -535,7 +538,7 @@ export const clientSuite = (world: World) => {
         assert.sameMembers(cookies, ["id=1", "id=2", "id=3"])
       }))
 
-    for (const name of ["user-agent", "cookie"]) {
+    for (const name of ["x-request-id", "cookie"]) {
       test(`A response that varies by the ignored header ${name} is shared only by requests with the same value`, () =>
         Effect.gen(function*() {
           const clients = yield* twoClients(world, { ignore: ["Cookie"] })
@@ -665,7 +668,7 @@ export const clientSuite = (world: World) => {
 
     test("A response can vary by a header that is set in the options of fetch", () =>
       Effect.gen(function*() {
-        const { a, b, seen } = yield* twoClients(world)
+        const { a, b, seen } = yield* twoClients(world, { ignore: ["user-agent"] })
         const upstream = yield* listen((request, response) => {
           response.setHeader("vary", "user-agent")
           response.end(request.headers["user-agent"])

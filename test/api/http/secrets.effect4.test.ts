@@ -1,6 +1,6 @@
 /**
- * A request is not shared if Effect knows that its url holds a secret, so the url is never stored. Effect 3 cannot mark
- * secrets in a url.
+ * A request is not shared if Effect knows that its url holds a secret, so its response is never stored. Effect 3 cannot
+ * mark secrets in a url.
  */
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -34,7 +34,7 @@ for (const world of worlds) {
     Effect.gen(function*() {
       const { seen, services: [dlock] } = yield* processes(world, 1)
       assert(dlock !== undefined)
-      const client = yield* Effect.flatMap(bare, HttpFanout.client({ identity: "test", ...options })).pipe(
+      const client = yield* Effect.flatMap(bare, HttpFanout.client({ ...options, identity: "test" })).pipe(
         Effect.provideService(Dlock.Dlock, dlock)
       )
       return { client, seen }
@@ -64,12 +64,12 @@ for (const world of worlds) {
       }).pipe(names))
   }
 
-  it.live(`Parameters whose names only resemble a secret stay in the id: ${world.name}`, () =>
+  it.live(`Parameters whose names only resemble a secret do not stop the sharing: ${world.name}`, () =>
     Effect.gen(function*() {
       const { client, seen } = yield* guarded()
       const upstream = yield* listen((_, response) => void response.end("x"), true)
       yield* client.execute(get(`${upstream.url}/?design=1`, { urlParams: { signed: "yes" } }))
-      assert.include(seen.ids[0], "?design=1&signed=yes")
+      assert.include(seen.ids[0], Request.sha256(`${upstream.url}/?design=1&signed=yes`))
     }))
 }
 

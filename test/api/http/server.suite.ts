@@ -47,6 +47,7 @@ const tellingApart = [
   "X-Forwarded-User",
   "X-Auth-Request-Email",
   "X-Forwarded-For",
+  "User-Agent",
   "X-Forwarded-Host",
   "Forwarded",
   "Origin"
@@ -116,9 +117,9 @@ export const serverSuite = (world: World): void => {
         }))
     }
 
-    test("Requests share a run if they differ only in their trace, their browser and the headers in `ignore`", () =>
+    test("Requests share a run if they differ only in their trace and the headers in `ignore`", () =>
       Effect.gen(function*() {
-        const { a, b, counts, gate, seen } = yield* twoServers(world, text("x"), { ignore: [/-for$/] })
+        const { a, b, counts, gate, seen } = yield* twoServers(world, text("x"), { ignore: [/-for$/, "User-Agent"] })
         const from = (who: string) =>
           get("/", {
             headers: {
@@ -232,7 +233,6 @@ export const withoutRedis = (): void => {
       Effect.gen(function*() {
         let runs = 0
         const ids: Array<string> = []
-        // Requests are hashed on other threads, so they arrive one by one.
         const allArrived = until(() => ids.length % 3 === 0)
         const app = Effect.sync(() => void runs++).pipe(Effect.andThen(allArrived), Effect.andThen(text("x")))
         const guarded = HttpFanout.middleware()(app)

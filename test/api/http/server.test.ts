@@ -35,10 +35,11 @@ it.effect("A request whose host has a slash or another separator is not shared, 
     }
   }))
 
-it.effect("A request whose url has white space is not shared, so it cannot pose as one with other headers", () =>
+it.effect("A url with white space cannot pose as one with other headers", () =>
   Effect.gen(function*() {
-    assert.isString(yield* idOf("a", "/b%20c"))
-    for (const url of ["/b c", "/b sha256:0123", "/b\u00a0c", "/b\nc"]) assert.isUndefined(yield* idOf("a", url), url)
+    for (const url of ["/b c", "/b sha256:0123", "/b\u00a0c", "/b\nc"]) {
+      assert.match(String(yield* idOf("a", url)), /^http-server\/2 GET sha256:[\da-f]{64}$/, url)
+    }
   }))
 
 it.effect("An `ignore` or `vary` that is not a list of header names is a defect that names the option", () =>
@@ -54,15 +55,14 @@ it.effect("An `ignore` or `vary` that is not a list of header names is a defect 
     }
   }))
 
-it.effect("Redis gets only a hash of an ignored header that the response varies by", () =>
-  Effect.gen(function*() {
-    const { has } = Request.ignoring(["Cookie"])
-    const headers = { cookie: "hush", "user-agent": "x", accept: "y" }
-    const vary = yield* Outcome.variants({ status: 200, headers: { vary: "Cookie, User-Agent, Accept" } }, headers, has)
-    assert.deepStrictEqual(vary.map(([name]) => name), ["cookie", "user-agent"])
-    assert.notInclude(JSON.stringify(vary), "hush")
-    const response = { vary } as Outcome.StoredResponse
-    assert.isTrue(yield* Outcome.matchesVary(response, headers))
-    assert.isFalse(yield* Outcome.matchesVary(response, { ...headers, cookie: "other" }))
-    assert.isFalse(yield* Outcome.matchesVary(response, { "user-agent": "x" }))
-  }))
+it("Redis gets only a hash of an ignored header that the response varies by", () => {
+  const { has } = Request.ignoring(["Cookie"])
+  const headers = { cookie: "hush", "accept-encoding": "x", accept: "y" }
+  const vary = Outcome.variants({ status: 200, headers: { vary: "Cookie, Accept-Encoding, Accept" } }, headers, has)
+  assert.deepStrictEqual(vary.map(([name]) => name), ["cookie", "accept-encoding"])
+  assert.notInclude(JSON.stringify(vary), "hush")
+  const response = { vary } as Outcome.StoredResponse
+  assert.isTrue(Outcome.matchesVary(response, headers))
+  assert.isFalse(Outcome.matchesVary(response, { ...headers, cookie: "other" }))
+  assert.isFalse(Outcome.matchesVary(response, { "accept-encoding": "x" }))
+})

@@ -21,7 +21,7 @@ import { bare, listen } from "./upstream.js"
 type ClientOptions = HttpFanout.Options<HttpClientRequest.HttpClientRequest>
 
 const clientOf = (dlock: Dlock.Service, options: ClientOptions = {}, inner = bare) =>
-  Effect.provideService(Effect.flatMap(inner, HttpFanout.client({ identity: "test", ...options })), Dlock.Dlock, dlock)
+  Effect.provideService(Effect.flatMap(inner, HttpFanout.client({ ...options, identity: "test" })), Dlock.Dlock, dlock)
 
 const textOf = <E>(client: HttpClient.HttpClient.With<E>, url: string, headers: Record<string, string> = {}) =>
   Effect.flatMap(client.get(url, { headers }), (response) => response.text)

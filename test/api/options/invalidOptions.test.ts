@@ -89,7 +89,10 @@ const table: Record<string, readonly [Call, Record<string, ReadonlyArray<unknown
   singleton: [inMemory((o) => Dlock.singleton("k", body, o)), ofSingleton],
   fanout: [inMemory((o) => Dlock.fanout("k", body, { keep: 1_000, ...o })), ofFanout],
   push: [inMemory((o) => Dlock.push<number, never, never>("k", () => Effect.void, { keep: 1_000, ...o })), ofFanout],
-  "HttpFanout.client": [inMemory((o) => HttpFanout.client({ identity: "test", ...o })(HttpClient.make(() => Effect.never))), ofHttp],
+  "HttpFanout.client": [
+    inMemory((o) => HttpFanout.client({ identity: "test", ...o })(HttpClient.make(() => Effect.never))),
+    ofHttp
+  ],
   "DlockPromise withLock": [promised((locks, o) => locks.withLock("k", job, o)), { ...ofLock, signal: [{}, 1] }],
   "DlockPromise withMulti": [promised((locks, o) => locks.withMulti(["a", "b"], job, o)), ofLock],
   "DlockPromise withPermits": [
