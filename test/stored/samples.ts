@@ -230,7 +230,7 @@ type Ask = (setting: Setting, method: "GET" | "PUT", url: string, body: string) 
 
 const throughClient: Ask = ({ HttpFanout }, method, url, body) =>
   HttpClient.make((request) => Effect.succeed(HttpClientResponse.fromWeb(request, new Response(body)))).pipe(
-    HttpFanout.client({ keep: long }),
+    HttpFanout.client({ identity: "recorder", keep: long }),
     Effect.flatMap((client) => method === "GET" ? client.get(url) : client.put(url)),
     Effect.flatMap((response) => response.text)
   )
@@ -244,10 +244,11 @@ const throughMiddleware: Ask = ({ Dlock, HttpFanout }, method, url, body) =>
 
 /**
  * A response is found only under the present form of its id, which `servedSince` has introduced. Any other is a miss,
- * and never an error. That includes all responses without the field `stored`.
+ * and never an error. That includes all responses without the field `stored`. Both sides store one format, so the
+ * middleware shows that it is still read.
  */
 const responses = ([
-  ["a client", throughClient, "4.1.0"],
+  ["a client", throughClient, "4.20.0"],
   ["the middleware", throughMiddleware, "4.2.0"]
 ] as const).flatMap(([through, ask, servedSince]): ReadonlyArray<Sample> => {
   const [kept, written] = ["https://origin.invalid/kept", "https://origin.invalid/written"] as const
