@@ -1,4 +1,4 @@
-/** Rule 2 of docs/http.md, on a public route whose page depends on the tenant. */
+/** Rule 1 of docs/http.md, on a public route whose page depends on the tenant. */
 import { assert, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { Dlock } from "effect-dlock"
@@ -25,7 +25,7 @@ const pagesWith = (ignore: ReadonlyArray<string | RegExp>) =>
 it.live("That a route is public does not allow ignoring its tenant's header, and the rule says what does", () =>
   Effect.gen(function*() {
     assert.deepStrictEqual(yield* pagesWith(["cookie", "x-forwarded-host"]), ["a.example", "a.example"])
-    assert.match(textOf("docs/http.md"), /^2\. \*\*`ignore` only headers that the response does not depend on\./m)
+    assert.match(textOf("docs/http.md"), /^1\. \*\*`ignore` only headers that the response does not depend on\./m)
   }))
 
 it.live("With the headers that the listing ignores, each tenant gets its own page", () =>
