@@ -19,14 +19,9 @@ export interface Definition extends Plan {
 
 /** The key must be valid. */
 export const define = (key: string, expression: string, options: Partial<CronOptions> = {}): Definition => {
-  Options.checkObject(options, "{ maxRun, recover }")
+  Options.checkObject(options, `{ maxRun: "1 hour", recover: false }`)
   const { lockDelay, maxDelay = "1 hour", maxRun, metadata, recover, timeZone = "UTC", ttl } = options
-  // Any default would be wrong for many jobs: it would end a slow run or spare a hung one, and lose a run or repeat it.
-  if (maxRun === undefined) throw Options.invalid("maxRun", "the longest time that a run may take, or Infinity", maxRun)
-  if (recover === undefined) {
-    const choice = "true if the job can safely run twice, even at once, or false to lose a run that a deploy cuts short"
-    throw Options.invalid("recover", choice, recover)
-  }
+  if (maxRun === undefined || recover === undefined) throw missingOptions({ maxRun, recover })
   const lockOptions = { ttl, lockDelay, metadata, awaitRelease: true }
   Options.decode(lockOptions, { ttlMillis: Infinity, delayMillis: 0 })
   return {
@@ -40,14 +35,44 @@ export const define = (key: string, expression: string, options: Partial<CronOpt
   }
 }
 
-/** The runtime accepts these, but `EST` has no daylight saving, `BST` is Bangladesh, and `CST` is not China. */
-const misleadingZones = /^(?:[abceimns]st|a[cr]t|ect)$/i
+/** Any default would be wrong for many jobs: it would end a slow run or spare a hung one, and lose a run or repeat it. */
+const howToChoose = {
+  maxRun:
+    `Set \`maxRun\` well above the longest healthy run, such as "1 hour". With Infinity, a run that hangs blocks ` +
+    "all later ticks",
+  recover: "Set `recover: true` only if the job can safely run twice: a run that a deploy or a crash interrupts then " +
+    "starts again. With `recover: false`, that run is logged and stays unfinished"
+}
 
-const zoneOf = (name: unknown): DateTime.TimeZone =>
-  Option.getOrThrowWith(
-    typeof name === "string" && !misleadingZones.test(name) ? DateTime.zoneFromString(name) : Option.none(),
+const missingOptions = (given: Record<keyof typeof howToChoose, unknown>): TypeError => {
+  const names = (["maxRun", "recover"] as const).filter((name) => given[name] === undefined)
+  const needed = `${names.length > 1 ? "options" : "option"} ${names.map((name) => `\`${name}\``).join(" and ")}`
+  const advice = names.map((name) => howToChoose[name]).join(". ")
+  return new TypeError(`effect-dlock: a cron job needs the ${needed}. ${advice}`)
+}
+
+/** The abbreviations that the runtime accepts, but that many people use for another zone than the one given here. */
+const misleadingZones = new Map(Object.entries({
+  ...{ ACT: "Australia/Darwin", ART: "Africa/Cairo", AST: "America/Anchorage", BST: "Asia/Dhaka" },
+  ...{ CST: "America/Chicago", ECT: "Europe/Paris", IST: "Asia/Kolkata", MIT: "Pacific/Apia" },
+  ...{ NST: "Pacific/Auckland", PRT: "America/Puerto_Rico", PST: "America/Los_Angeles" },
+  ...{ SST: "Pacific/Guadalcanal", VST: "Asia/Ho_Chi_Minh" },
+  ...{ EST: "-05:00 without daylight saving time", MST: "-07:00 without daylight saving time" }
+}))
+
+const zoneOf = (name: unknown): DateTime.TimeZone => {
+  const readAs = typeof name === "string" ? misleadingZones.get(name.toUpperCase()) : undefined
+  if (readAs !== undefined) {
+    throw new TypeError(
+      `effect-dlock: option \`timeZone\` is the ambiguous abbreviation "${name}", which JavaScript reads as ${readAs}. ` +
+        `Use the full name of the zone that you mean, such as "Europe/London" or "America/New_York"`
+    )
+  }
+  return Option.getOrThrowWith(
+    typeof name === "string" ? DateTime.zoneFromString(name) : Option.none(),
     () => Options.invalid("timeZone", `the name of a time zone, such as "Europe/Berlin"`, name)
   )
+}
 
 /** Lists of every value in every field have 600 characters. */
 const expressionLengthMax = 4096

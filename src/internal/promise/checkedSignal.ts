@@ -6,13 +6,25 @@ import type { Run } from "./jobs.js"
 
 const runs = new WeakMap<AbortSignal, Run>()
 
+/** The reasons of the signals that somebody has found aborted. A nested job's signal gets the reason of the outer one. */
+const seenReasons = new WeakSet<object>()
+
+/** Aborts a job's signal if that is due. Unlike a read of `aborted`, this does not count for `wasFoundAborted`. */
+export const checkNow = (signal: AbortSignal): void => {
+  if (signal.reason === undefined) runs.get(signal)?.check?.()
+}
+
+/**
+ * Whether the job, a job nested in it, or a function such as `fetch` has found the signal aborted, and so may have left
+ * work undone (R72, cron runs).
+ */
+export const wasFoundAborted = (signal: AbortSignal): boolean => seenReasons.has(signal.reason)
+
 function aborted(this: AbortSignal): boolean {
-  const isAborted = (): boolean => Reflect.get(Object.getPrototypeOf(this), "aborted", this)
-  const run = runs.get(this)
-  if (!isAborted()) run?.check?.()
-  if (!isAborted()) return false
-  if (run !== undefined) run.hasSeenAbort = true
-  return true
+  checkNow(this)
+  const { reason } = this
+  if (typeof reason === "object" && reason !== null && runs.get(this)?.hasSettled === false) seenReasons.add(reason)
+  return reason !== undefined
 }
 
 function throwIfAborted(this: AbortSignal): void {

@@ -12,7 +12,7 @@ import { logError, quoted } from "../diagnostics/log.js"
 import * as Key from "../port/key.js"
 import { closedError } from "./call.js"
 import type { Calls } from "./calls.js"
-import { checkOnRead } from "./checkedSignal.js"
+import { checkOnRead, wasFoundAborted } from "./checkedSignal.js"
 import { bindJob, enclosingRuns, isAbort, Run } from "./jobs.js"
 import { refuseUnknownOfCron } from "./unknownOptions.js"
 
@@ -39,8 +39,7 @@ export const makeCron =
       running.set(run, () => attempt.stop("Stopped"))
       return Effect.flatMap(Effect.promise(() => runJob({ ...context, signal }, [], run)), (exit) => {
         running.delete(run)
-        // A job that has found its signal aborted may have returned with its work undone.
-        if (Exit.isSuccess(exit) && run.hasSeenAbort) return Effect.interrupt
+        if (Exit.isSuccess(exit) && wasFoundAborted(signal)) return Effect.interrupt
         return Effect.catchIf(exit, ({ error }) => signal.aborted && isAbort(error, signal), () => Effect.interrupt)
       })
     }

@@ -19,8 +19,6 @@ export class Run implements Enclosure {
   cronSignal: AbortSignal | undefined
   /** Aborts its signal if that is due. */
   check: (() => void) | undefined
-  /** Whether anybody has found its signal aborted. Node's own functions look too, before they begin. */
-  hasSeenAbort = false
   /** Whether its call has `abortJob: false`. */
   mustFinish = false
   hasSettled = false

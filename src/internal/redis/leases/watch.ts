@@ -164,7 +164,8 @@ export class Watch {
     if (!concerns || left <= 0 || !this.isKnown || this.#logged === this.server) return Effect.void
     this.#logged = this.server
     return logWarning(
-      `Redis has restarted or failed over, and grants no new locks for another ${Math.ceil(left / 1_000)} s`
+      `Redis has restarted or failed over, and grants no new locks for another ${Math.ceil(left / 1_000)} s. ` +
+        "If it has lost writes, a cron job can repeat a finished tick or skip one"
     )
   })
 
