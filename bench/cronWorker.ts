@@ -40,7 +40,9 @@ const job = async ({ scheduledAt, signal }: DlockPromise.CronContext) => {
 }
 
 const locks = DlockPromise.make({ url })
-for (let i = 0; i < jobs; i++) locks.cron(`tenant:${i}`, expression, job, { maxDelay, maxRun: "10 minutes", recover: false })
+for (let i = 0; i < jobs; i++) {
+  locks.cron(`tenant:${i}`, expression, job, { maxDelay, maxRun: "10 minutes", recover: false })
+}
 if (busyMillis !== undefined) setInterval(compute, 1, busyMillis)
 
 await setTimeout(from - 300 - Date.now())

@@ -4,6 +4,7 @@ import { Redis } from "ioredis"
 import * as fs from "node:fs"
 import * as path from "node:path"
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from "vitest"
+import { plainCron } from "../support/plainCron.js"
 import { startProxy } from "../support/proxy.js"
 import { freePort, startRedis } from "../support/redisServer.js"
 import { waitFor } from "../support/until.js"
@@ -165,7 +166,7 @@ describe.each(["shop.ts", "shop.effect.ts"])("with lib/%s", (shop) => {
     const schedule = `${at.getUTCSeconds()} ${at.getUTCMinutes()} * * * *`
     // With a record in Redis, the one tick stays due however long the server takes to start.
     const held = await locks.acquire("report")
-    const job = locks.cron("report", schedule, () => {})
+    const job = locks.cron("report", schedule, () => {}, plainCron)
     const admin = new Redis(redis.url)
     onTestFinished(() => admin.disconnect())
     await waitFor(async () => (await admin.keys("*cron*")).length > 0)

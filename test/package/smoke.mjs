@@ -22,7 +22,13 @@ const later = Effect.gen(function*() {
   assert.equal(yield* Deferred.await(leads), "daemon")
   const ticked = yield* Deferred.make()
   const job = ({ attempt }) => Deferred.succeed(ticked, attempt)
-  yield* Layer.build(modules.Singleton.cron(`cron ${process.pid}`, "* * * * * *", job, { timeZone: "Asia/Tokyo" }))
+  yield* Layer.build(
+    modules.Singleton.cron(`cron ${process.pid}`, "* * * * * *", job, {
+      timeZone: "Asia/Tokyo",
+      maxRun: Infinity,
+      recover: false
+    })
+  )
   assert.equal(yield* Deferred.await(ticked), 1)
   used.add(DlockError).add(isDlockError).add(modules.Singleton.layer).add(modules.Singleton.cron)
   // Another edition may have cached its outcome on this server.
@@ -45,7 +51,9 @@ for (const source of [Dlock.layerMemory, { url }]) {
   assert.ok(nested instanceof modules.DlockPromise.LockAcquisitionError)
   assert.equal(await locks.fanout("promised", async () => 1), 1)
   assert.equal(
-    (await new Promise((resolve) => locks.cron(`promised ${process.pid}`, "* * * * * *", resolve))).attempt,
+    (await new Promise((resolve) =>
+      locks.cron(`promised ${process.pid}`, "* * * * * *", resolve, { maxRun: Infinity, recover: false })
+    )).attempt,
     1
   )
   await locks.close()

@@ -1,53 +1,74 @@
-/** R71: what a change of schedule costs, and who is told. The old schedule ticks at each full minute. */
+/** R71: which ticks run after a change of schedule. The old schedule ticks at each full minute. */
 import { assert, describe } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import type { Fleet } from "./fleet.js"
+import type { Fleet, HostOptions } from "./fleet.js"
 import { test } from "./fleet.js"
 
-const [old, edited] = ["* * * * *", "10 * * * * *"]
-
-const warning = "does not catch up after a change of schedule: tick 00:02:10. Redis still has \"* * * * * UTC\". " +
-  "Keep a process running at one tick, or rename the key"
+const [old, edited, earlier] = ["* * * * *", "10 * * * * *", "50 * * * * *"]
 
 /** A host is up between these two seconds. */
-const wake = ({ at, host }: Fleet, when: string, from: number, until = from + 5) =>
+const wake = ({ at, host }: Fleet, when: string, from: number, until = from + 5, options?: HostOptions) =>
   Effect.gen(function*() {
     yield* at(from)
-    const { shutDown } = yield* host({ when })
+    const { shutDown } = yield* host({ when, ...options })
     yield* Effect.andThen(at(until), shutDown)
   })
 
 describe.concurrent("a fleet that is never up at a tick", () => {
-  const afterEdit = (fleet: Fleet) => Effect.all([wake(fleet, old, 30), wake(fleet, old, 90), wake(fleet, edited, 150)])
+  const beforeEdit = (fleet: Fleet) => Effect.andThen(wake(fleet, old, 30), wake(fleet, old, 90))
 
-  test("Each start warns, and changes nothing, until a process is up at one tick", (fleet) =>
+  for (const [when, starts] of [[edited, ["130/1", "190/1"]], [earlier, ["110/1", "170/1"]]] as const) {
+    test(`After an edit to ${when}, each run is made up`, (fleet) =>
+      Effect.gen(function*() {
+        yield* Effect.all([beforeEdit(fleet), wake(fleet, when, 150), wake(fleet, when, 210)])
+        assert.deepStrictEqual([fleet.starts, fleet.lines()], [["60/1", ...starts], []])
+      }))
+  }
+
+  test("So is the first run of a job", (fleet) =>
     Effect.gen(function*() {
-      yield* Effect.andThen(afterEdit(fleet), wake(fleet, edited, 210))
-      assert.deepStrictEqual([fleet.starts, fleet.lines()], [["60/1"], [warning, warning]])
-      assert.include(yield* fleet.record, { schedule: `${old} UTC`, next: 120_000 })
-      yield* Effect.andThen(wake(fleet, edited, 245, 255), wake(fleet, edited, 330))
-      assert.deepStrictEqual([fleet.starts, fleet.lines().length], [["60/1", "250/1", "310/1"], 2])
+      yield* Effect.andThen(wake(fleet, old, 30), wake(fleet, edited, 90))
+      assert.deepStrictEqual([fleet.starts, fleet.lines()], [["70/1"], []])
     }))
 
-  test("A new key, which has no record, catches up too", (fleet) =>
+  test("Two schedules that take turns, as after a rollback, run once a minute together", (fleet) =>
     Effect.gen(function*() {
-      yield* Effect.all([afterEdit(fleet), fleet.loseRecord, wake(fleet, edited, 210), wake(fleet, edited, 270)])
-      assert.deepStrictEqual([fleet.starts, fleet.lines()], [["60/1", "250/1"], [warning]])
+      yield* beforeEdit(fleet)
+      for (const [second, when] of [[100, edited], [140, edited], [150, old], [200, old], [210, edited]] as const) {
+        yield* wake(fleet, when, second)
+      }
+      assert.deepStrictEqual([fleet.starts, fleet.lines()], [["60/1", "130/1", "180/1"], []])
     }))
 
-  test("A process that stays up warns after ten seconds, and not again when it stops", (fleet) =>
+  test("A tick that is nearer to the last run than to the one that is owed does not run", (fleet) =>
     Effect.gen(function*() {
-      yield* Effect.all([wake(fleet, old, 30), wake(fleet, old, 90), fleet.at(131)])
-      const { shutDown } = yield* fleet.host({ when: edited })
-      yield* fleet.at(142)
-      assert.deepStrictEqual(fleet.lines(), [warning])
-      yield* shutDown
-      assert.lengthOf(fleet.lines(), 1)
+      yield* Effect.andThen(beforeEdit(fleet), wake(fleet, edited, 122))
+      assert.deepStrictEqual([fleet.starts, fleet.lines()], [["60/1"], []])
     }))
 
-  test("A process that runs the next tick itself has nothing to warn of", (fleet) =>
-    Effect.map(Effect.all([wake(fleet, old, 30), wake(fleet, old, 90), wake(fleet, edited, 188)]), () => {
-      assert.deepStrictEqual([fleet.starts, fleet.lines()], [["60/1", "190/1"], []])
+  test("An owed run that is later than `maxDelay` is logged", (fleet) =>
+    Effect.gen(function*() {
+      yield* Effect.andThen(beforeEdit(fleet), wake(fleet, edited, 150, 155, { maxDelay: "15 seconds" }))
+      assert.deepStrictEqual(fleet.starts, ["60/1"])
+      assert.deepStrictEqual(fleet.lines(), ["missed a tick by more than `maxDelay`: tick 00:02:10"])
+    }))
+
+  test("A tick before the old schedule's is never called missed, so a rollback still runs that", (fleet) =>
+    Effect.gen(function*() {
+      const options = { maxDelay: "15 seconds" } as const
+      yield* Effect.all([
+        beforeEdit(fleet),
+        wake(fleet, earlier, 126, 128, options),
+        wake(fleet, old, 130, 135, options)
+      ])
+      assert.deepStrictEqual([fleet.starts, fleet.lines()], [["60/1", "120/1"], []])
+    }))
+
+  test("An owed run replaces a restart", (fleet) =>
+    Effect.gen(function*() {
+      yield* Effect.andThen(wake(fleet, old, 30), wake(fleet, old, 90, 95, { work: Effect.never, recover: true }))
+      yield* wake(fleet, edited, 150, 155, { recover: true })
+      assert.deepStrictEqual(fleet.starts, ["60/1", "130/1"])
     }))
 })
 

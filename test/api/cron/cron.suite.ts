@@ -5,6 +5,7 @@ import * as Exit from "effect/Exit"
 import * as Layer from "effect/Layer"
 import * as Scope from "effect/Scope"
 import { Dlock, Singleton } from "../../../src/index.js"
+import { plainCron } from "../../support/plainCron.js"
 import type { World } from "../../support/processes.js"
 import { newKey } from "../../support/processes.js"
 
@@ -18,7 +19,7 @@ export const cron = ({ elapse, makeServer, name, test }: World): void =>
         const job = ({ scheduledAt }: Singleton.CronContext) =>
           runs.push({ tick: scheduledAt.getTime(), host }) === 1 ? Effect.never : Effect.void
         yield* Effect.provideService(
-          Layer.buildWithScope(Singleton.cron(key, "* * * * * *", job), host),
+          Layer.buildWithScope(Singleton.cron(key, "* * * * * *", job, plainCron), host),
           Dlock.Dlock,
           dlock
         )

@@ -69,7 +69,7 @@ describe("R71: due ticks", () => {
       assert.strictEqual(yield* state, "New")
     }))
 
-  test("A new schedule does not catch up. Beside the old one, the ticks of both run", ({ at, host, starts }) =>
+  test("Beside the old schedule, a new one begins with its next tick, and the ticks of both run", ({ at, host, starts }) =>
     Effect.gen(function*() {
       yield* Effect.all([host({ work: Effect.sleep("15 seconds") }), at(80), host({ when: "10 * * * * *" }), at(180)])
       assert.deepStrictEqual(starts, ["60/1", "120/1", "130/1", "180/1"])

@@ -8,6 +8,7 @@ import * as Option from "effect/Option"
 import * as TestClock from "effect/testing/TestClock"
 import { inspect } from "node:util"
 import { Dlock, Singleton } from "../../../src/index.js"
+import { plainCron } from "../../support/plainCron.js"
 import { runForkedFibers } from "../../support/until.js"
 import { test } from "./fleet.js"
 
@@ -17,16 +18,21 @@ const failureOf = <E, R>(layer: Layer.Layer<never, E, R>) =>
 const nightly = ["k", "0 3 * * *", Effect.void] as const
 const invalid: ReadonlyArray<readonly [ReadonlyArray<unknown>, RegExp]> = [
   [["", "0 3 * * *", Effect.void], /InvalidKeyError/],
-  [["k", "0 3 30 2 *", Effect.void], /"0 3 30 2 \*" names no date/],
-  [["k", "@reboot", Effect.void], /"@reboot" is invalid.*such as "0 3 \* \* \*"/],
-  [["k", undefined, Effect.void], /expression must be a string/],
-  [["k", "0 3 * * *"], /job of `Singleton.cron` must be an effect/],
-  [["k", "0 3 * * *", async () => {}], /use `locks.cron`/],
+  [["k", "0 3 30 2 *", Effect.void, plainCron], /"0 3 30 2 \*" names no date/],
+  [["k", "@reboot", Effect.void, plainCron], /"@reboot" is invalid.*such as "0 3 \* \* \*"/],
+  [["k", undefined, Effect.void, plainCron], /expression must be a string/],
+  [["k", "0 3 * * *", undefined, plainCron], /job of `Singleton.cron` must be an effect/],
+  [["k", "0 3 * * *", async () => {}, plainCron], /use `locks.cron`/],
   [[...nightly, "Europe/Berlin"], /options must be an object/],
+  [nightly, /needs the options `maxRun` and `recover`.*longest healthy run.*only if the job can safely run twice/],
+  [[...nightly, { recover: true }], /needs the option `maxRun`\. Set `maxRun`(?!.*recover)/],
+  [[...nightly, { maxRun: 1_000, recover: undefined }], /needs the option `recover`\. Set `recover: true` only if/],
   ...[{ timeZone: "Berlin" }, { maxDelay: 999 }, { maxDelay: Infinity }, { maxRun: 0 }, { recover: "yes" }, {
     ttl: NaN
   }]
-    .map((options) => [[...nightly, options], new RegExp(`option \`${Object.keys(options)}\``)] as const)
+    .map((options) =>
+      [[...nightly, { ...plainCron, ...options }], new RegExp(`option \`${Object.keys(options)}\``)] as const
+    )
 ]
 
 it.effect("An invalid argument fails the layer, and the expressions that its error advises are valid", () =>
@@ -34,15 +40,17 @@ it.effect("An invalid argument fails the layer, and the expressions that its err
     for (const [input, message] of invalid) {
       assert.match(yield* failureOf<unknown, Dlock.Dlock>(Reflect.apply(Singleton.cron, undefined, input)), message)
     }
-    const [, first, second] = /such as "(.*)" or "(.*)"/.exec(yield* failureOf(Singleton.cron("k", "", Effect.void)))!
-    for (const advised of [first!, second!]) yield* Layer.build(Singleton.cron("k", advised, Effect.void))
+    const [, first, second] = /such as "(.*)" or "(.*)"/.exec(
+      yield* failureOf(Singleton.cron("k", "", Effect.void, plainCron))
+    )!
+    for (const advised of [first!, second!]) yield* Layer.build(Singleton.cron("k", advised, Effect.void, plainCron))
   }).pipe(Effect.scoped, Effect.provide(Dlock.layerMemory)))
 
 it.effect("A copy of the service runs it, and one that was written by hand says why it cannot", () =>
   Effect.gen(function*() {
     const dlock = yield* Dlock.Dlock
     const on = (service: Dlock.Service) =>
-      Layer.provide(Singleton.cron(...nightly), Layer.succeed(Dlock.Dlock, service))
+      Layer.provide(Singleton.cron(...nightly, plainCron), Layer.succeed(Dlock.Dlock, service))
     yield* Layer.build(on({ ...dlock }))
     assert.include(yield* failureOf(on(Object(Object.fromEntries(Object.entries(dlock))))), "written by hand")
   }).pipe(Effect.scoped, Effect.provide(Dlock.layerMemory)))
@@ -52,7 +60,7 @@ it.effect("One step of the test clock runs every tick on its way", () =>
     const hours: Array<number> = []
     const job = ({ scheduledAt }: Singleton.CronContext) =>
       Effect.delay(Effect.sync(() => hours.push(scheduledAt.getTime() / 3_600_000)), "1 minute")
-    yield* Effect.provide(TestClock.adjust("3 days"), Singleton.cron("k", "0 3 * * *", job))
+    yield* Effect.provide(TestClock.adjust("3 days"), Singleton.cron("k", "0 3 * * *", job, plainCron))
     assert.deepStrictEqual(hours, [3, 27, 51])
   }).pipe(Effect.provide(Dlock.layerMemory)))
 
@@ -64,7 +72,7 @@ it.effect("Each run has a root span, the schedule has none, and neither span nor
       roots.push(Option.isNone(parent))
       return Effect.fail(Object.assign(new Error("denied"), { authorization: "hunter2" }))
     })
-    yield* Effect.provide(TestClock.adjust("150 seconds"), Singleton.cron("k", "* * * * *", job)).pipe(
+    yield* Effect.provide(TestClock.adjust("150 seconds"), Singleton.cron("k", "* * * * *", job, plainCron)).pipe(
       Effect.withSpan("main"),
       TestEdition.traced(({ exit, name }) => void (names.push(name), shown.push(exit))),
       TestEdition.loggedTo((line) => void shown.push(line))
@@ -83,7 +91,10 @@ test("The time of the last success is that of the job's end", ({ at, host, succe
 it.effect("The gauge is 1 for each of 120 failing keys, until the last of their layers has closed", () =>
   Effect.gen(function*() {
     const keys = Array.from({ length: 120 }, (_, i) => `job-${i}`)
-    const register = Effect.forEach(keys, (key) => Layer.build(Singleton.cron(key, "* * * * *", Effect.fail("broken"))))
+    const register = Effect.forEach(
+      keys,
+      (key) => Layer.build(Singleton.cron(key, "* * * * *", Effect.fail("broken"), plainCron))
+    )
     const assertAll = (value: number) =>
       Effect.map(
         TestEdition.metrics,
@@ -97,7 +108,9 @@ it.effect("The gauge is 1 for each of 120 failing keys, until the last of their 
 it.effect("R73: In memory, a step of the test clock runs all of 100 jobs", () =>
   Effect.gen(function*() {
     let runs = 0
-    for (let i = 0; i < 100; i++) yield* Layer.build(Singleton.cron(`job-${i}`, "* * * * *", Effect.sync(() => runs++)))
+    for (let i = 0; i < 100; i++) {
+      yield* Layer.build(Singleton.cron(`job-${i}`, "* * * * *", Effect.sync(() => runs++), plainCron))
+    }
     assert.deepStrictEqual(yield* Effect.replicateEffect(Effect.map(TestClock.adjust(60_000), () => runs), 2), [
       100,
       200

@@ -9,6 +9,7 @@ import { admitInTurns } from "../../../src/internal/cron/admission.js"
 import * as Memory from "../../../src/internal/memory/memoryStore.js"
 import * as Assembly from "../../../src/internal/service.js"
 import { redisUrl } from "../../support/needs.js"
+import { plainCron } from "../../support/plainCron.js"
 import { until, waitFor } from "../../support/until.js"
 
 const logger = { info: () => {}, warn: () => {}, error: () => {} }
@@ -17,7 +18,9 @@ const logger = { info: () => {}, warn: () => {}, error: () => {} }
 const host = (count: number, seconds: number, job: (index: number, signal: AbortSignal) => unknown) => {
   const locks = DlockPromise.make({ url: redisUrl(), logger, prefix: randomUUID() })
   onTestFinished(() => locks.close())
-  for (let i = 0; i < count; i++) locks.cron(`job:${i}`, `*/${seconds} * * * * *`, ({ signal }) => job(i, signal))
+  for (let i = 0; i < count; i++) {
+    locks.cron(`job:${i}`, `*/${seconds} * * * * *`, ({ signal }) => job(i, signal), plainCron)
+  }
   return locks
 }
 
@@ -54,7 +57,8 @@ it.live("R73: Jobs whose server does not respond delay neither another job nor t
       })
     const dlock = yield* Assembly.make({ ...store, advance }, {}, undefined, yield* admitInTurns)
     const runs: Array<string> = []
-    const add = (key: string) => Layer.build(Singleton.cron(key, "* * * * * *", Effect.sync(() => runs.push(key))))
+    const add = (key: string) =>
+      Layer.build(Singleton.cron(key, "* * * * * *", Effect.sync(() => runs.push(key)), plainCron))
     yield* Effect.gen(function*() {
       for (let i = 0; i < 100; i++) yield* add(`job:${i}`)
       yield* until(() => stuck.size === 100)

@@ -5,6 +5,7 @@ import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as TestClock from "effect/testing/TestClock"
 import { Dlock, Singleton } from "../../../src/index.js"
+import { plainCron } from "../../support/plainCron.js"
 import type { HostOptions } from "./fleet.js"
 import { test } from "./fleet.js"
 
@@ -140,7 +141,7 @@ describe.concurrent("R81: a host whose last run has failed", () => {
 
   it.effect("`layerMemory` never waits", () => {
     const { job, late } = recording(() => true)
-    return Effect.provide(TestClock.adjust("190 seconds"), Singleton.cron("k", "* * * * *", job)).pipe(
+    return Effect.provide(TestClock.adjust("190 seconds"), Singleton.cron("k", "* * * * *", job, plainCron)).pipe(
       Effect.provide(Dlock.layerMemory),
       TestEdition.silent,
       Effect.map(() => assert.deepStrictEqual(late, [0, 0, 0]))

@@ -4,12 +4,13 @@ import { assert, describe } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { Dlock, Singleton } from "../../../src/index.js"
+import { plainCron } from "../../support/plainCron.js"
 import { test } from "../../support/virtualProcesses.js"
 
 type Loop = (job: Effect.Effect<never, string>) => Effect.Effect<unknown, unknown, Dlock.Dlock>
 
 const loops: Record<string, Loop> = {
-  "A cron job": (job) => Layer.launch(Singleton.cron("k", "* * * * *", job, { maxDelay: "10 seconds" })),
+  "A cron job": (job) => Layer.launch(Singleton.cron("k", "* * * * *", job, { ...plainCron, maxDelay: "10 seconds" })),
   "A leader": (job) => Layer.launch(Singleton.layer("k", job)),
   "A singleton that loses its lock": (job) => Dlock.singleton("k", Effect.andThen(Effect.ignore(job), Effect.never)),
   "The refresh of a stale result": (job) => {

@@ -9,6 +9,7 @@ import * as Memory from "../../../src/internal/memory/memoryStore.js"
 import * as Assembly from "../../../src/internal/service.js"
 import type { Timeline } from "../../simulation/timeline.js"
 import { blocker } from "../../support/blocker.js"
+import { plainCron } from "../../support/plainCron.js"
 import { test } from "../../support/virtualProcesses.js"
 import { wrapStore } from "../../support/wrapStore.js"
 
@@ -113,7 +114,7 @@ const holders: ReadonlyArray<readonly [string, string, Holder]> = [
   [
     "a cron job",
     "its lock was lost",
-    (_, job) => Effect.andThen(Layer.build(Singleton.cron("k", "*/5 * * * * *", job)), Effect.never)
+    (_, job) => Effect.andThen(Layer.build(Singleton.cron("k", "*/5 * * * * *", job, plainCron)), Effect.never)
   ],
   ["a shared job", "lost its lease", ({ dlock }, job) => dlock.fanout("k", job)]
 ]

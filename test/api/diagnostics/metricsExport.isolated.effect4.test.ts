@@ -5,6 +5,7 @@ import * as PrometheusMetrics from "effect/observability/PrometheusMetrics"
 import { readFileSync } from "node:fs"
 import { Dlock, Singleton } from "../../../src/index.js"
 import { sharedRedis } from "../../support/needs.js"
+import { plainCron } from "../../support/plainCron.js"
 
 /** Parses the text format of Prometheus into the labels of each metric, and the values of each label. */
 const read = (text: string) => {
@@ -36,7 +37,7 @@ describe("metrics for Prometheus", () => {
     Effect.gen(function*() {
       yield* Dlock.withLock(Effect.void, "k")
       yield* Dlock.singleton("nightly", Effect.void)
-      yield* Effect.provide(Effect.void, Singleton.cron("report", "0 3 * * *", Effect.void))
+      yield* Effect.provide(Effect.void, Singleton.cron("report", "0 3 * * *", Effect.void, plainCron))
       const series = read(yield* PrometheusMetrics.format())
       for (const [file, expressionsOf] of Object.entries(expressions)) {
         const found = expressionsOf(readFileSync(`docs/dashboards/${file}`, "utf8"))

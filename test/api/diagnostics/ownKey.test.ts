@@ -6,6 +6,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type { DlockPromise } from "../../../src/index.js"
 import { Dlock, Singleton } from "../../../src/index.js"
+import { plainCron } from "../../support/plainCron.js"
 import { test } from "../../support/virtualProcesses.js"
 import { World } from "../lifetime/search.js"
 
@@ -15,7 +16,7 @@ type Around = (key: string, work: Work) => Work
 const eachMinute = (work: Work): Work => Effect.forever(Effect.delay(work, "1 minute"))
 
 const hosts: Record<string, Around> = {
-  "a cron job": (key, work) => Layer.launch(Singleton.cron(key, "* * * * *", work)),
+  "a cron job": (key, work) => Layer.launch(Singleton.cron(key, "* * * * *", work, plainCron)),
   "Singleton.layer": (key, work) => Layer.launch(Singleton.layer(key, eachMinute(work))),
   "a scheduled singleton": (key, work) => eachMinute(Dlock.singleton(key, work, { wait: 0 }))
 }
@@ -91,7 +92,7 @@ describe.each(["cron", "singleton"] as const)("With promises, in `%s`", (host) =
     const locks = await world.instance("a", options)
     const outcomes: Array<unknown> = []
     const job = async () => void outcomes.push(await call(locks).catch((error: unknown) => error))
-    void (host === "cron" ? locks.cron("k", "* * * * * *", job) : locks.singleton("k", job))
+    void (host === "cron" ? locks.cron("k", "* * * * * *", job, plainCron) : locks.singleton("k", job))
     await world.elapse(2_000, () => outcomes.length > 0)
     return outcomes[0]
   }

@@ -8,6 +8,7 @@ import * as Scope from "effect/Scope"
 import { setImmediate } from "node:timers/promises"
 import { Dlock, Singleton } from "../../../src/index.js"
 import { collectGarbage } from "../../support/garbage.js"
+import { plainCron } from "../../support/plainCron.js"
 import { test as virtual } from "../../support/virtualProcesses.js"
 import { exclusiveForms } from "../lock/exclusiveForms.js"
 
@@ -156,7 +157,7 @@ describe("a holder's warning", () => {
     Effect.gen(function*() {
       const layers = Layer.merge(
         Singleton.layer("daemon", Effect.never),
-        Singleton.cron("cron", "0 0 * * * *", Effect.never)
+        Singleton.cron("cron", "0 0 * * * *", Effect.never, plainCron)
       )
       yield* play(
         75 * minute,

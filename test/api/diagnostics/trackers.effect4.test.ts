@@ -10,6 +10,7 @@ import * as Scope from "effect/Scope"
 import { setTimeout } from "node:timers/promises"
 import type { Fanout } from "../../../src/index.js"
 import { Dlock, DlockPromise, Singleton } from "../../../src/index.js"
+import { plainCron } from "../../support/plainCron.js"
 import { test } from "../../support/virtualProcesses.js"
 
 type Work = Effect.Effect<unknown, unknown, Dlock.Dlock | Scope.Scope>
@@ -54,8 +55,11 @@ const guardedStep = Effect.uninterruptible(Effect.delay(Dlock.assertHeld("k"), "
 
 describe("a cron job", () => {
   /** Until just after its first tick. */
-  const cron = (job: Work, options?: Singleton.CronOptions) =>
-    Effect.andThen(Layer.build(Singleton.cron("k", "* * * * *", job, options)), Effect.sleep("65 seconds"))
+  const cron = (job: Work, options?: Partial<Singleton.CronOptions>) =>
+    Effect.andThen(
+      Layer.build(Singleton.cron("k", "* * * * *", job, { ...plainCron, ...options })),
+      Effect.sleep("65 seconds")
+    )
 
   reports("Each failed tick is reported", [bug, bug], () => Effect.andThen(cron(Effect.die(bug)), Effect.sleep(60_000)))
   reports(
@@ -203,7 +207,8 @@ test("G110: A step of a cron job that is not an effect is reported, although no 
     const job = Singleton.cron(
       "k",
       "* * * * *",
-      Effect.flatMap(Effect.sleep(1), (): Effect.Effect<void> => Promise.resolve() as never)
+      Effect.flatMap(Effect.sleep(1), (): Effect.Effect<void> => Promise.resolve() as never),
+      plainCron
     )
     const tracked = Layer.provide(job, layerTracker((errors) => heard.push(...errors)))
     yield* Effect.provideService(Effect.provide(Effect.sleep(65_000), tracked), Dlock.Dlock, (yield* start()).dlock)
@@ -223,7 +228,7 @@ test("An error with `ErrorReporter.ignore` stays out of the tracker", (start) =>
   }).pipe(TestEdition.silent))
 
 const promiseJobs: Record<string, (locks: DlockPromise.Instance, job: () => Promise<number>) => unknown> = {
-  "cron job": (locks, job) => locks.cron("k", "* * * * * *", job),
+  "cron job": (locks, job) => locks.cron("k", "* * * * * *", job, plainCron),
   refresh: async (locks, job) => {
     const options = { keep: 10, stale: "1 hour" } as const
     await locks.fanout("k", () => 1, options)
@@ -253,7 +258,9 @@ it("G110: What a promise throws to stop is a cancellation, whatever its name", a
     })
   let terms = 0
   await locks.singleton("a", ({ signal }) => ++terms === 1 ? untilAborted(signal, () => locks.askRelease("a")) : null)
-  await new Promise<void>((onStart) => locks.cron("b", "* * * * * *", ({ signal }) => untilAborted(signal, onStart)))
+  await new Promise<void>((onStart) =>
+    locks.cron("b", "* * * * * *", ({ signal }) => untilAborted(signal, onStart), plainCron)
+  )
   await locks.close()
   assert.deepStrictEqual([heard, terms], [[], 2])
 })

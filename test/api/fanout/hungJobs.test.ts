@@ -80,7 +80,7 @@ describe("the layer's `fanout.maxRun`", () => {
       const ended: Array<string> = []
       const work = (name: string) => Effect.delay(Effect.sync(() => void ended.push(name)), "30 seconds")
       yield* Effect.all([
-        Layer.build(Singleton.cron("cron", "* * * * *", work("cron"))),
+        Layer.build(Singleton.cron("cron", "* * * * *", work("cron"), { maxRun: Infinity, recover: false })),
         Dlock.withLock(work("lock"), "lock"),
         Dlock.singleton("leader", work("leader")),
         Effect.sleep("40 seconds")

@@ -129,7 +129,10 @@ describe("a job that waits for its signal under an inner lock", () => {
   it("R72: It ends at the `maxRun` of a cron job, and later ticks run", async () => {
     const { finish, locks, world } = await begin()
     let ended = 0
-    locks.cron("k", "*/10 * * * * *", (run) => hangs(locks)(run).finally(() => ended++), { maxRun: "1 second" })
+    locks.cron("k", "*/10 * * * * *", (run) => hangs(locks)(run).finally(() => ended++), {
+      maxRun: "1 second",
+      recover: false
+    })
     await world.elapse(35_000)
     assert.strictEqual(ended, 3)
     await finish(locks.close())

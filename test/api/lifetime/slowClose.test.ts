@@ -5,6 +5,7 @@ import * as Exit from "effect/Exit"
 import * as Layer from "effect/Layer"
 import * as Scope from "effect/Scope"
 import { Dlock, Singleton } from "../../../src/index.js"
+import { plainCron } from "../../support/plainCron.js"
 import { World } from "./search.js"
 
 type Start = (dlock: Dlock.Service, job: Effect.Effect<unknown>) => Effect.Effect<unknown, unknown, Scope.Scope>
@@ -15,7 +16,7 @@ const kinds: Readonly<Record<string, Start>> = {
   [`the shared jobs "k"`]: (dlock, job) => dlock.fanout("k", job),
   [`the shared jobs "GET …"`]: (dlock, job) => dlock.fanout("k", job, named),
   [`the cron job "k"`]: (dlock, job) =>
-    Effect.provideService(Layer.build(Singleton.cron("k", "* * * * * *", job)), Dlock.Dlock, dlock)
+    Effect.provideService(Layer.build(Singleton.cron("k", "* * * * * *", job, plainCron)), Dlock.Dlock, dlock)
 }
 
 const linesOf = (world: World) => world.logged("Closing still waits").map((line) => line.replace(/\. .*/, "").trim())

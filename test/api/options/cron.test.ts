@@ -5,13 +5,14 @@ import * as Layer from "effect/Layer"
 import { Dlock, Singleton } from "../../../src/index.js"
 import * as Memory from "../../../src/internal/memory/memoryStore.js"
 import * as Assembly from "../../../src/internal/service.js"
+import { plainCron } from "../../support/plainCron.js"
 import { day, now, test } from "../../support/virtualProcesses.js"
 import { wrapStore } from "../../support/wrapStore.js"
 
 /** Returns the times at which the job starts. */
-const schedule = (dlock: Dlock.Service, when: string, options?: Singleton.CronOptions) => {
+const schedule = (dlock: Dlock.Service, when: string, options?: Partial<Singleton.CronOptions>) => {
   const starts: Array<number> = []
-  const layer = Singleton.cron("k", when, Effect.map(now, (at) => starts.push(at)), options)
+  const layer = Singleton.cron("k", when, Effect.map(now, (at) => starts.push(at)), { ...plainCron, ...options })
   return Effect.as(Effect.provideService(Layer.build(layer), Dlock.Dlock, dlock), starts)
 }
 
@@ -42,7 +43,7 @@ test("A job that has shut down has released its key, also on a layer with `await
     const slow = wrapStore(direct, (command) => Effect.delay(command, 10))
     const dlock = yield* Assembly.make(slow, { awaitRelease: false })
     const used = Effect.map(direct.inspect({ kind: "lock", key: "k" }, "brief"), ({ used }) => used)
-    const running = Layer.build(Singleton.cron("k", "* * * * *", Effect.never)).pipe(
+    const running = Layer.build(Singleton.cron("k", "* * * * *", Effect.never, plainCron)).pipe(
       Effect.andThen(Effect.delay(used, 61_000)),
       Effect.provideService(Dlock.Dlock, dlock),
       Effect.scoped

@@ -8,6 +8,7 @@ import * as Layer from "effect/Layer"
 import type * as Scope from "effect/Scope"
 import type { Lock } from "../../../src/index.js"
 import { Dlock, DlockPromise, Singleton } from "../../../src/index.js"
+import { plainCron } from "../../support/plainCron.js"
 import { now, test } from "../../support/virtualProcesses.js"
 import { exclusiveForms } from "../lock/exclusiveForms.js"
 
@@ -95,7 +96,7 @@ describe("`lockLimits`", () => {
           ends[name] = end
         })
       yield* Effect.all([
-        Layer.build(Singleton.cron("cron", "* * * * *", work("cron"))),
+        Layer.build(Singleton.cron("cron", "* * * * *", work("cron"), plainCron)),
         Layer.build(Singleton.layer("daemon", work("daemon"))),
         dlock.singleton("leader", work("leader")),
         dlock.singleton("leader", work("standby")),

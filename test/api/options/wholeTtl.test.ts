@@ -18,6 +18,7 @@ import * as Assembly from "../../../src/internal/service.js"
 import { settleFibers } from "../../internal/lease/fakeStore.js"
 import { longLimit } from "../../support/longLimit.js"
 import { redisUrl } from "../../support/needs.js"
+import { plainCron } from "../../support/plainCron.js"
 import { newKey, untilWaiting } from "../../support/processes.js"
 import { serve } from "../../support/services.js"
 import { wrapStore } from "../../support/wrapStore.js"
@@ -89,7 +90,7 @@ const ways: Record<string, (scene: Scene) => Step> = {
   "a leader": ({ dlock, job, other }) => behind(other.lock("k"), dlock.singleton("k", job(stored(other, "k")))),
   "a cron job": ({ dlock, job, other }) =>
     Effect.provide(
-      Layer.build(Singleton.cron("k", "5 0 0 * * *", job(stored(other, "k")))),
+      Layer.build(Singleton.cron("k", "5 0 0 * * *", job(stored(other, "k")), plainCron)),
       Context.make(Dlock.Dlock, dlock)
     ),
   "a follower that takes over": ({ dlock, job, other, start }) => {

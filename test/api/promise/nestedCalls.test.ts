@@ -1,6 +1,7 @@
 /** What becomes of the calls inside a job when that job loses its lock, or is stopped for another reason. */
 import { assert, describe, it } from "@effect/vitest"
 import { DlockPromise } from "../../../src/index.js"
+import { plainCron } from "../../support/plainCron.js"
 import { ttl, World } from "../lifetime/search.js"
 import { manualJob, untilAborted } from "./support.js"
 
@@ -59,7 +60,7 @@ const outers = {
   permits: (locks) => (job) => locks.semaphore("outer", { permits: 2 }).withPermits(1, job),
   handle: (locks) => (job) => using(locks.acquire("outer"), job),
   leader: (locks) => (job) => locks.singleton("outer", job),
-  cron: (locks) => (job) => locks.cron("outer", "* * * * *", job)
+  cron: (locks) => (job) => locks.cron("outer", "* * * * *", job, plainCron)
 } satisfies Record<string, (locks: Locks) => (job: Job) => unknown>
 
 const inners: Record<string, (locks: Locks, job: Job, options: { signal?: AbortSignal }) => Promise<unknown>> = {
@@ -147,7 +148,7 @@ it("G116, R84: The loss reaches every level, and each keeps its key until its jo
 it("G116, R84: The `maxRun` of a cron job counts as a loss, because it gives the key away", async () => {
   const { inside, locks, outcomeOf } = await begin()
   const { outcome } = await inside(
-    (job) => locks.cron("outer", "* * * * *", job, { maxRun: 500 }),
+    (job) => locks.cron("outer", "* * * * *", job, { maxRun: 500, recover: false }),
     () => locks.withLock("inner", returnsEarly)
   )
   assert.propertyVal(await outcomeOf(outcome), "name", "TimeoutError")
@@ -172,7 +173,7 @@ it.for(["close of a leader", "close of a cron job", "stop of a cron job"])("R84:
   const { inside, locks, outcomeOf, world } = await begin()
   let end = locks.close
   const cron = (job: Job) => {
-    const { stop } = locks.cron("outer", "* * * * *", job)
+    const { stop } = locks.cron("outer", "* * * * *", job, plainCron)
     if (how.startsWith("stop")) end = stop
   }
   const { outcome, signal } = await inside(

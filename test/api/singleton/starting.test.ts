@@ -4,6 +4,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as ManagedRuntime from "effect/ManagedRuntime"
 import { Dlock, Singleton } from "../../../src/index.js"
+import { plainCron } from "../../support/plainCron.js"
 import { test } from "../../support/virtualProcesses.js"
 
 const cases = [
@@ -19,7 +20,7 @@ for (const [how, when, expected] of cases) {
       const note = (event: string) => Effect.sync(() => events.push(event))
       const run = (layer: Layer.Layer<never, unknown, Dlock.Dlock>) =>
         Effect.provideService(Effect.provide(Effect.sleep("1 minute"), layer), Dlock.Dlock, dlock)
-      const Report = Singleton.cron("report", "5 0 * * *", note("cron"))
+      const Report = Singleton.cron("report", "5 0 * * *", note("cron"), plainCron)
       yield* Effect.andThen(run(Report), Effect.sleep("5 minutes"))
 
       const App = Layer.effectDiscard(Dlock.withLock(Effect.delay(note("migrated"), "20 seconds"), "migrations"))
@@ -33,7 +34,10 @@ it("A `ManagedRuntime` starts its cron job and its leader only once it has run a
   const started = new Set<string>()
   const runtimeOf = (name: string) => {
     const note = (job: string) => Effect.sync(() => started.add(`${name} ${job}`))
-    const Jobs = Layer.merge(Singleton.cron("a", "* * * * * *", note("cron")), Singleton.layer("b", note("leader")))
+    const Jobs = Layer.merge(
+      Singleton.cron("a", "* * * * * *", note("cron"), plainCron),
+      Singleton.layer("b", note("leader"))
+    )
     const runtime = ManagedRuntime.make(Jobs.pipe(Layer.provideMerge(Dlock.layerMemory)))
     onTestFinished(() => runtime.dispose())
     return runtime

@@ -12,6 +12,7 @@ import type * as Layer from "effect/Layer"
 import type * as Option from "effect/Option"
 import type * as Stream from "effect/Stream"
 import { expectTypeOf } from "vitest"
+import { plainCron } from "../../support/plainCron.js"
 
 type AcquireError = DlockError.LockAcquisitionError | DlockError.BackendError | DlockError.InvalidKeyError
 
@@ -167,6 +168,14 @@ expectTypeOf(Dlock.layerMemoryOptions({ ttl: "1 second" })).toEqualTypeOf<Layer.
 class Mailer extends Context.Service<Mailer, string>()("Mailer") {}
 const mailing = Effect.all([Effect.scope, Mailer, Effect.fail("bounced")])
 type CronLayer = Layer.Layer<never, DlockError.InvalidKeyError, Mailer | Dlock.Dlock>
-expectTypeOf(Singleton.cron("k", "0 3 * * *", mailing)).toEqualTypeOf<CronLayer>()
-expectTypeOf(Singleton.cron("k", "0 3 * * *", ({ scheduledAt }) => Effect.as(mailing, scheduledAt.getTime())))
+expectTypeOf(Singleton.cron("k", "0 3 * * *", mailing, plainCron)).toEqualTypeOf<CronLayer>()
+expectTypeOf(
+  Singleton.cron("k", "0 3 * * *", ({ scheduledAt }) => Effect.as(mailing, scheduledAt.getTime()), plainCron)
+)
   .toEqualTypeOf<CronLayer>()
+// @ts-expect-error the options are required
+Singleton.cron("k", "0 3 * * *", mailing)
+// @ts-expect-error so is `recover`
+Singleton.cron("k", "0 3 * * *", mailing, { maxRun: "1 hour" })
+// @ts-expect-error and `maxRun`
+Singleton.cron("k", "0 3 * * *", mailing, { recover: true })

@@ -30,15 +30,15 @@ const workOf = (
   // A host tolerates a defect with this message.
   if (roll < 0.88) return Effect.andThen(busy, Effect.die(new Error(`run ${world.nextNumber()}`)))
   world.count("runs that hang")
-  // Without `maxRun`, a hung job may stop its schedule.
-  return options.maxRun === undefined ? untilHealed : Effect.sleep("1 day")
+  // Without a limit, a hung job may stop its schedule.
+  return options.maxRun === Infinity ? untilHealed : Effect.sleep("1 day")
 }
 
 /**
  * After the faults, a run fits into `maxRun`, or a healthy host would rightly stand back like a sick one. It also ends
  * before the next tick, or a sick host would rightly not wait (R81, standing back).
  */
-const cleanUpMax = ({ isClosing }: World, { options: { maxRun = Infinity }, period }: Profile): number =>
+const cleanUpMax = ({ isClosing }: World, { options: { maxRun }, period }: Profile): number =>
   isClosing ? Math.min(2_000, maxRun / 2, period / 2) : 2_000
 
 export const jobOf =

@@ -63,6 +63,8 @@ export class CronJudge {
   private latest = 0
   private recordedAt = Infinity
   private healedAt = Infinity
+  /** By how much an edit has moved the ticks, the first tick that nobody was up for, and the first answer after it. */
+  private edit: { readonly shift: number; readonly unserved: number; since?: number } | undefined
 
   constructor(private readonly world: World, private readonly profile: Profile, private readonly topology: Topology) {}
 
@@ -82,6 +84,7 @@ export class CronJudge {
         const sentAt = this.world.now
         return Effect.map(store.advance(key, offer), (answer) => {
           const times = { sentAt, answeredAt: this.world.now, storeTime: answer.now }
+          if (this.edit !== undefined) this.edit.since ??= answer.now
           if (offer !== undefined) this.writes.push({ process, record: offer.record, ...times })
           return answer
         })
@@ -108,7 +111,8 @@ export class CronJudge {
     this.runs.push(run)
     world.count("runs")
     world.log(process.name, () => `starts ${name}`)
-    if (tick % period !== 0 || tick > this.latest) world.violate("only a tick that has come starts", name)
+    const isTick = tick % period === 0 || tick % period === this.edit?.shift
+    if (!isTick || tick > this.latest) world.violate("only a tick that has come starts", name)
     if (this.admittedAt.get(process) !== world.now) world.violate("a run begins when it is admitted", name)
     if (start?.record.tick !== tick || start.record.fence !== fence) world.violate("a run has a stored start", name)
     else if (start.storeTime > tick + options.maxDelay) world.violate("nothing starts later than maxDelay", name)
@@ -144,7 +148,7 @@ export class CronJudge {
   }
 
   private onLeave(run: Run): void {
-    const { maxRun = Infinity, ttl } = this.profile.options
+    const { maxRun, ttl } = this.profile.options
     // A timer can fire a fraction of a millisecond early.
     const isAbandoned = run.process.now() + 1 >= run.startedAt + maxRun + ttl
     if (isLost(run.lease.state) || run.events.includes("shut down") || run.events[0] === "hit by an outage") return
@@ -186,6 +190,30 @@ export class CronJudge {
       if (events[0] === "hit by an outage" && ends.includes("Failed")) {
         this.world.violate("with recover, an outage does not end a tick", nameOf(run))
       }
+    }
+  }
+
+  /** Call it while no process is up. Returns the next tick of the old schedule. */
+  onEdit(shift: number): number {
+    const unserved = Math.max(...this.writes.map(({ record }) => record.tick)) + this.profile.period
+    this.edit = { shift, unserved }
+    return unserved
+  }
+
+  /** R71: the nearest tick of the new schedule takes the place of the one that nobody was up for. */
+  checkOwedRun(): void {
+    const { edit, profile: { options, period }, world } = this
+    if (edit?.since === undefined || edit.since < edit.unserved) return
+    const later = edit.unserved + edit.shift
+    const isEarlier = edit.shift > period / 2 && edit.since <= later - period + options.maxDelay
+    const owed = isEarlier ? later - period : later
+    const ticks = this.runs.map(({ tick }) => tick).filter((tick) => tick % period === edit.shift)
+    if (owed < edit.since && ticks.includes(owed)) {
+      world.count(`owed runs at ${isEarlier ? "an earlier" : "a later"} tick`)
+    }
+    if (!ticks.includes(owed) && !this.reported.has(owed)) world.violate("an owed run starts, or is logged", iso(owed))
+    if ([...ticks, ...this.reported].some((tick) => tick % period === edit.shift && tick < owed)) {
+      world.violate("a new schedule begins with the run that is owed", iso(owed))
     }
   }
 

@@ -15,7 +15,7 @@ export interface Profile {
     readonly ttl: number
     readonly lockDelay: number
     readonly maxDelay: number
-    readonly maxRun: number | undefined
+    readonly maxRun: number
     readonly recover: boolean
   }
 }
@@ -30,7 +30,7 @@ export const profileOf = (random: Random): Profile => ({
     ttl: random.pick([600, 1_000, ttlMax]),
     lockDelay: random.pick([0, 0, 300]),
     maxDelay: random.pick([1_000, 2_500, 6_000, 3_600_000]),
-    maxRun: random.pick([undefined, undefined, 800, 4_000]),
+    maxRun: random.pick([Infinity, Infinity, 800, 4_000]),
     recover: random.chance(0.7)
   }
 })

@@ -12,6 +12,7 @@ const events = [
   ...["runs failed", "runs revoked", "runs lost", "runs shut down", "runs hit by an outage"],
   ...["repeats after a loss", "repeats after a shutdown", "ticks done", "ticks reported"],
   ...["runs of a tick that stayed due", "sick hosts", "sick hosts after an outage"],
+  ...["owed runs at an earlier tick", "owed runs at a later tick"],
   "logged: did not finish, and is not repeated",
   "logged: drops ticks for a later one",
   "logged: missed a tick by more than `maxDelay`"

@@ -1,7 +1,7 @@
 /**
  * Simulates processes that share one cron job, on a server or a quorum with faults, while an operator deploys and
  * releases its lock. Then the faults end, and a tick must succeed. In some worlds, a sick host then joins.
- * The seed determines the whole run.
+ * At the end the fleet scales to zero, and returns with an edited schedule. The seed determines the whole run.
  */
 import * as Edition from "#edition"
 import * as TestEdition from "#test-edition"
@@ -65,7 +65,7 @@ class Simulation implements Fleet {
     return [...this.stores].filter(([{ state }]) => state !== "dead")
   }
 
-  private start(): Process {
+  private start(shift = 0): Process {
     const { judge, profile, programs, stores, topology, world, world: { random } } = this
     const [rate, startMillis] = [random.between(0.995, 1.005), random.between(1, 1e6)]
     const process = new Process(new Host(world, `P${programs.size + 1}`, rate, startMillis))
@@ -79,7 +79,7 @@ class Simulation implements Fleet {
     const isSick = () => this.isDatabaseDown || process === this.sickHost
     const program = Effect.gen(function*() {
       const engine = yield* topology.connect(process, watch)
-      const definition = define(key, `*/${profile.period / 1_000} * * * * *`, profile.options)
+      const definition = define(key, `${shift / 1_000}-59/${profile.period / 1_000} * * * * *`, profile.options)
       const job = jobOf(world, profile, judge, process, isSick)
       yield* startSchedule(envOf(engine), definition, (...input) => Effect.andThen(aim, job(...input)), {
         admit,
@@ -203,6 +203,24 @@ class Simulation implements Fleet {
     }
   }
 
+  /** R71 (due ticks). No process is up at the next tick, and the ticks of the next process are whole seconds later. */
+  private editSchedule(): void {
+    const { judge, profile: { period }, topology, world: { random } } = this
+    const shift = random.pick([1_000, period - 1_000])
+    this.go(Math.max(0, judge.onEdit(shift) - topology.now()) + random.between(0, random.pick([0.8, 2]) * period))
+    this.start(shift)
+    this.go(2 * period + storingMillis)
+    judge.checkOwedRun()
+    this.shutDownAll()
+  }
+
+  private shutDownAll(): void {
+    for (const [process] of this.serving) this.shutDown(process)
+    const left = () => [...this.programs].filter(([{ state }, fiber]) => state !== "dead" && !Edition.hasEnded(fiber))
+    this.go(closingMillis, () => left().length === 0)
+    for (const [{ name }] of left()) this.world.violate("a shutdown ends", name)
+  }
+
   run(): void {
     const { judge, topology, world } = this
     for (let i = world.random.index(processesMax); i >= 0; i--) this.start()
@@ -222,10 +240,8 @@ class Simulation implements Fleet {
     if (judge.healedTick === undefined) world.violate("a tick succeeds after the healing", "none has")
     else if (this.profile.options.maxDelay > 10_000 && world.random.chance(0.5)) this.addSickHost()
 
-    for (const [process] of this.serving) this.shutDown(process)
-    const left = () => [...this.programs].filter(([{ state }, fiber]) => state !== "dead" && !Edition.hasEnded(fiber))
-    this.go(closingMillis, () => left().length === 0)
-    for (const [{ name }] of left()) world.violate("a shutdown ends", name)
+    this.shutDownAll()
+    if (this.profile.period > 1_000) this.editSchedule()
     judge.checkTicks()
   }
 }

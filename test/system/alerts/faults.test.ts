@@ -11,6 +11,7 @@ import * as Fiber from "effect/Fiber"
 import type { Dlock, Fanout } from "../../../src/index.js"
 import type { CronRecord } from "../../../src/internal/port/cronRecord.js"
 import { dueTick } from "../../support/dueTick.js"
+import { plainCron } from "../../support/plainCron.js"
 import { until } from "../../support/until.js"
 import type { Process, Scenario, World } from "./operator.js"
 import { failuresIn, hourOf, scrape, watch } from "./operator.js"
@@ -67,7 +68,7 @@ const callsFailAfter = (fault: Scenario): Scenario => (world) =>
 
 const dropped = (reason: string) => ({ [`dlock_fanout_dropped_total ${reason}`]: 1 })
 
-interface CronCase extends Singleton.CronOptions {
+interface CronCase extends Partial<Singleton.CronOptions> {
   readonly job?: Effect.Effect<unknown, unknown>
   readonly record?: (tick: number) => Partial<CronRecord>
   readonly beforeStart?: (world: World & Process) => ReturnType<Scenario>
@@ -80,7 +81,12 @@ const cron = ({ beforeStart, duringRun, job = Effect.never, record, ...options }
     const [host, started] = [{ ...world, ...yield* world.start() }, yield* Deferred.make<void>()]
     const expression = yield* dueTick(world.server, key, record)
     if (beforeStart) yield* beforeStart(host)
-    yield* host.run(Singleton.cron(key, expression, Effect.andThen(Deferred.succeed(started, undefined), job), options))
+    yield* host.run(
+      Singleton.cron(key, expression, Effect.andThen(Deferred.succeed(started, undefined), job), {
+        ...plainCron,
+        ...options
+      })
+    )
     if (duringRun) yield* Effect.andThen(Deferred.await(started), duringRun(host))
     yield* world.untilLogged
   })
@@ -200,7 +206,7 @@ const faults: Readonly<Record<string, Fault>> = {
       Effect.zipWith(
         promises,
         dueTick(server, key),
-        (locks, expression) => locks.cron(key, expression, () => Effect.runPromise(boom))
+        (locks, expression) => locks.cron(key, expression, () => Effect.runPromise(boom), plainCron)
       ),
     /A cron job failed.*boom/s
   ),

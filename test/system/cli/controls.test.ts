@@ -4,6 +4,7 @@ import { DlockPromise } from "effect-dlock"
 import { randomUUID } from "node:crypto"
 import { onTestFinished } from "vitest"
 import { redisUrl } from "../../support/needs.js"
+import { plainCron } from "../../support/plainCron.js"
 import { waitFor } from "../../support/until.js"
 import { runCli, startCli } from "./support.js"
 
@@ -23,7 +24,7 @@ it("No command prints control characters from a key or from metadata, and JSON k
   const { locks, options } = setUp()
   await using _ = await locks.acquire(text)
   await locks.fanout(text, () => 1, { keep: "1 minute" })
-  locks.cron(text, "0 3 1 1 *", () => {})
+  locks.cron(text, "0 3 1 1 *", () => {}, plainCron)
   const run = (...args: ReadonlyArray<string>) => runCli(redisUrl(), args, options)
   await waitFor(async () => (await run("cron")).stdout !== "")
 

@@ -48,10 +48,11 @@ it.live("`dlock cron` prints a row for each record, sorted by key, with one foot
     const next = Date.parse("2100-01-01")
     yield* store.advance("{b}\n", offerOf({ state: "Stopped", fence: 0, holder: "web-2" }))
     yield* store.advance("a/2", offerOf({ state: "Failed", holder: "web-1\n" }))
-    yield* store.advance("a/1", offerOf({ schedule: "@yearly UTC", tick: 0, state: "New", attempt: 0, next }))
+    // `cron` rejects this zone, but a stored record can have it.
+    yield* store.advance("a/1", offerOf({ schedule: "@yearly BST", tick: 0, state: "New", attempt: 0, next }))
     assert.deepStrictEqual((yield* cron()).stdout.split("\n"), [
       "KEY       SCHEDULE   ZONE           LATEST TICK               RESULT           NEXT TICK                             RAN ON",
-      "a/1       @yearly    UTC            -                         no tick yet      2100-01-01T00:00:00.000Z              -",
+      "a/1       @yearly    BST            -                         no tick yet      2100-01-01T00:00:00.000Z              -",
       "a/2       0 3 * * *  Europe/Berlin  1970-01-01T00:00:09.000Z  failed           due since 1970-01-01T00:00:20.000Z *  web-1\\u{a}",
       "{b}\\u{a}  0 3 * * *  Europe/Berlin  1970-01-01T00:00:09.000Z  not started yet  due since 1970-01-01T00:00:20.000Z *  -",
       ...["", footnote, ""]
@@ -61,7 +62,7 @@ it.live("`dlock cron` prints a row for each record, sorted by key, with one foot
       {
         key: "a/1",
         schedule: "@yearly",
-        timeZone: "UTC",
+        timeZone: "BST",
         latestTick: null,
         state: "New",
         nextTick: "2100-01-01T00:00:00.000Z",

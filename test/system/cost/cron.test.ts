@@ -5,6 +5,7 @@ import * as Layer from "effect/Layer"
 import { Dlock, Singleton } from "../../../src/index.js"
 import { connectRedis } from "../../store/backends.js"
 import { offerOf } from "../../store/suites/cronRecords.suite.js"
+import { plainCron } from "../../support/plainCron.js"
 import { redis } from "../../support/redisServer.js"
 import { scriptsRun } from "../../support/scripts.js"
 import { until } from "../../support/until.js"
@@ -29,7 +30,12 @@ it.live("With 50 instances and 20 jobs, each costs three scripts a tick, and two
     const before = yield* scripts
     const done: Array<string> = []
     for (const key of keys) {
-      const job = Singleton.cron(key, daily, Effect.delay(Effect.sync(() => done.push(key)), runSeconds * 1_000))
+      const job = Singleton.cron(
+        key,
+        daily,
+        Effect.delay(Effect.sync(() => done.push(key)), runSeconds * 1_000),
+        plainCron
+      )
       for (const instance of instances) yield* Effect.provide(Layer.build(Layer.fresh(job)), instance)
     }
     yield* until(() => done.length >= keys.length)

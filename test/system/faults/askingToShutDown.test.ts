@@ -27,7 +27,7 @@ const kinds: Readonly<Record<string, (work: Step, ask: Effect.Effect<void>, expr
   "After its call, a shared job with a follower": (work, ask) => calling(Effect.andThen(Dlock.fanout("k", work), ask)),
   "As its last step, a leader": (work, ask) => Singleton.layer("k", Effect.andThen(work, ask)),
   "As its last step, a cron job with `recover`": (work, ask, expression) =>
-    Singleton.cron("k", expression, Effect.andThen(work, ask), { recover: true })
+    Singleton.cron("k", expression, Effect.andThen(work, ask), { recover: true, maxRun: Infinity })
 }
 
 /** Gets the function that the timer calls. */

@@ -3,6 +3,7 @@ import { assert, describe, it } from "@effect/vitest"
 import { Dlock, DlockPromise, RedisLayer } from "effect-dlock"
 import { setTimeout } from "node:timers/promises"
 import type { TestContext } from "vitest"
+import { plainCron } from "../../support/plainCron.js"
 import { startProxy } from "../../support/proxy.js"
 import { startRedis } from "../../support/redisServer.js"
 import { waitFor } from "../../support/until.js"
@@ -34,9 +35,9 @@ describe("R81: on Redis", () => {
       const connect = await setUp(context, count)
       const [near, far] = [await connect(), await connect(10)]
       const runs: Array<string> = []
-      near.cron("k", "*/4 * * * * *", () => Promise.reject(runs.push("sick")))
+      near.cron("k", "*/4 * * * * *", () => Promise.reject(runs.push("sick")), plainCron)
       await waitFor(() => runs.length)
-      far.cron("k", "*/4 * * * * *", () => runs.push("healthy"))
+      far.cron("k", "*/4 * * * * *", () => runs.push("healthy"), plainCron)
       await waitFor(() => runs.length >= 3)
       assert.deepStrictEqual(runs, ["sick", "healthy", "healthy"])
     })
@@ -50,7 +51,7 @@ describe("R81: on Redis", () => {
         const run = own.push(scheduledAt.getTime() / 4_000)
         await setTimeout(50)
         if (run === 1) throw new Error("the database is down")
-      }, { recover: true })
+      }, { recover: true, maxRun: Infinity })
     )
     await waitFor(() => ticks.every((own) => own.length >= 2))
     assert.deepStrictEqual(ticks.map(([first, second]) => second! - first!), ticks.map(() => 1))

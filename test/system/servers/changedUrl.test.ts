@@ -6,6 +6,7 @@ import { randomBytes } from "node:crypto"
 import { Dlock, Singleton } from "../../../src/index.js"
 import { textOf } from "../../docs/listings.js"
 import { redisWith, serve, test } from "../../support/faults.js"
+import { plainCron } from "../../support/plainCron.js"
 import { until } from "../../support/until.js"
 import { ask, follow } from "./topologies.js"
 
@@ -53,7 +54,10 @@ const deploy = (old: Server, next: Server, promote: Effect.Effect<unknown>) =>
           Effect.ensuring(Effect.sync(() => leaders.delete(name)))
         )
         const tick = ({ scheduledAt }: Singleton.CronContext) => Effect.sync(() => ticks.push([name, +scheduledAt]))
-        const jobs = Layer.merge(Singleton.layer("outbox", lead), Singleton.cron("invoices", "* * * * * *", tick))
+        const jobs = Layer.merge(
+          Singleton.layer("outbox", lead),
+          Singleton.cron("invoices", "* * * * * *", tick, plainCron)
+        )
         return Effect.provideService(Layer.build(jobs), Dlock.Dlock, dlock)
       })
     yield* Effect.andThen(start("old", old), replicate(old, next))

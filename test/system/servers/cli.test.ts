@@ -3,6 +3,7 @@ import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { inject } from "vitest"
 import { DlockPromise } from "../../../src/index.js"
+import { plainCron } from "../../support/plainCron.js"
 import { until } from "../../support/until.js"
 import { runCli } from "../cli/support.js"
 import { addressesOf, certificate, clustered, watched } from "./topologies.js"
@@ -26,7 +27,7 @@ const listCronJobs = (url: string) =>
   Effect.gen(function*() {
     const locks = DlockPromise.make({ url })
     yield* Effect.addFinalizer(() => Effect.promise(() => locks.close()))
-    for (const key of "cba") locks.cron(key, "@yearly", () => {})
+    for (const key of "cba") locks.cron(key, "@yearly", () => {}, plainCron)
     yield* until(() => runCli(url, ["cron"]), ({ stdout }) => /^KEY.*\na .*\nb .*\nc .*\n$/.test(stdout))
   })
 

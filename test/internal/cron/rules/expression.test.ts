@@ -2,9 +2,10 @@
 import { assert, it } from "@effect/vitest"
 import * as fs from "node:fs"
 import { define } from "../../../../src/internal/cron/definition.js"
+import { plainCron } from "../../../support/plainCron.js"
 
 const firstTicks = (count: number, expression: string, timeZone?: string): ReadonlyArray<string> => {
-  const { ticks } = define("k", expression, { timeZone })
+  const { ticks } = define("k", expression, { ...plainCron, timeZone })
   let time = Date.parse("2027-01-01")
   return Array.from({ length: count }, () => new Date(time = ticks.after(time)).toISOString())
 }
@@ -104,16 +105,19 @@ it.for(Object.entries({
   "TZ=UTC @daily": /`timeZone`/,
   "@every 5m": /@hourly, @daily, @midnight, @weekly, @monthly, @yearly, @annually/,
   "0 3 30 February ?": /names no date/
-}))("%s is refused", ([expression, message]) => assert.throws(() => define("k", expression), TypeError, message))
+}))(
+  "%s is refused",
+  ([expression, message]) => assert.throws(() => define("k", expression, plainCron), TypeError, message)
+)
 
 it("The record has the expression as it was typed, so that all releases see the same schedule", () => {
-  assert.strictEqual(define("k", " 00\t3 */2 JUL Mon-FRI ").schedule, "00 3 */2 JUL Mon-FRI UTC")
-  assert.strictEqual(define("k", "@Daily").schedule, "@Daily UTC")
+  assert.strictEqual(define("k", " 00\t3 */2 JUL Mon-FRI ", plainCron).schedule, "00 3 */2 JUL Mon-FRI UTC")
+  assert.strictEqual(define("k", "@Daily", plainCron).schedule, "@Daily UTC")
 })
 
 it("The expressions in the manual are valid", () => {
   const page = fs.readFileSync(new URL("../../../../docs/cron.md", import.meta.url), "utf8")
   const expressions = page.match(/(?<=`)(@[a-z]+|[\d*][^` ]*( [^` ]+){4,5})(?=`)/g) ?? []
   assert.isAbove(expressions.length, 15)
-  for (const expression of expressions) assert.doesNotThrow(() => define("k", expression))
+  for (const expression of expressions) assert.doesNotThrow(() => define("k", expression, plainCron))
 })

@@ -76,6 +76,7 @@ describe("the watch of a server", () => {
       yield* watch.poll
       assert.strictEqual(argument(), `grace ${whole} 4000 ab 00 12 `)
       assert.deepStrictEqual(lines.map((line) => /no new locks for another (\d+) s/.exec(line)?.[1]), ["11"])
+      assert.include(lines[0], "a cron job can repeat a finished tick")
       yield* restart
       assert.strictEqual(watch.graceLeft(), whole)
       assert.lengthOf(lines, 2)

@@ -1,6 +1,6 @@
 export default defineNitroPlugin((app) => {
   if (import.meta.prerender) return
-  const job = locks.cron("report", "* * * * * *", () => console.log("ticked"))
+  const job = locks.cron("report", "* * * * * *", () => console.log("ticked"), { maxRun: Infinity, recover: false })
   app.hooks.hook("close", async () => {
     await job.stop()
     await locks.close()
