@@ -58,8 +58,8 @@ describe("`HttpFanout.layer`", () => {
       Effect.gen(function*() {
         const login = yield* listen((_, response) => void response.setHeader("set-cookie", `user=${user}`).end(), true)
         // SAFETY: a jar is a list on Effect 4, and `Cookies` on Effect 3. This is an empty one of both.
-        const jar = yield* Ref.make(Object.assign([], Cookies.empty) as never)
-        const client = HttpClient.withCookiesRef(yield* clientOf(dlock), jar)
+        const jar = yield* Ref.make(Object.assign([], Cookies.empty))
+        const client = HttpClient.withCookiesRef(yield* clientOf(dlock), jar as never)
         yield* client.post(login.url)
         return client.get(url)
       }),
