@@ -36,7 +36,7 @@ const untilNoJobRuns = (dlock: Dlock.Service) =>
   until(
     () =>
       Effect.runPromise(
-        Stream.runCount(Stream.filter(dlock.list({ kinds: ["flight"] }), ({ leader }) => leader !== undefined))
+        Stream.runCount(Stream.filter(dlock.list(), (one) => one.kind === "flight" && one.leader !== undefined))
       ),
     (count) => count === 0
   )
