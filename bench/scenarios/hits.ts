@@ -38,7 +38,7 @@ const shapes = [
   { kilobytes: 100, ids: 100, callers: 64, warmUpMillis: 1_000 },
   // More than a process remembers.
   { kilobytes: 100, ids: 400, callers: 64, warmUpMillis: 1_500 },
-  { kilobytes: 100, ids: 100, callers: 64, warmUpMillis: 1_000, hasBuiltIns: true }
+  { kilobytes: 100, ids: 100, callers: 64, warmUpMillis: 3_000, hasBuiltIns: true }
 ]
 
 const several = (count: number, noun: string): string => count === 1 ? `1 ${noun}` : `${count} ${noun}s`

@@ -15,6 +15,9 @@ const lengthMax = 2 ** 24
 
 const idleMillisMax = 60_000
 
+/** A new outcome displaces none that was read this recently, or a loop over more ids than fit would never find one. */
+const inUseMillis = 2_000
+
 interface Entry {
   readonly length: number
   readonly readAt: number
@@ -22,7 +25,6 @@ interface Entry {
   readonly outcome: Known | undefined
 }
 
-/** A new outcome displaces none that is in use. Otherwise a loop over more ids than fit would never find one. */
 export class KnownOutcomes {
   /** The one that was read last comes last. */
   private readonly byId = new Map<string, Entry>()
@@ -33,19 +35,19 @@ export class KnownOutcomes {
   }
 
   onRead(id: string, outcome: Known | undefined, now: number): void {
-    if (this.length > 0) this.dropIdle(now)
     const isRepeated = this.delete(id)
-    if (outcome === undefined) return
-    const { length } = outcome.payload
     // The callers of a failure share one error, which later ones must not inherit.
-    if (length < lengthMin || this.length + length > lengthMax || !isSuccess(outcome.payload)) return
+    const isWanted = outcome !== undefined && outcome.payload.length >= lengthMin && isSuccess(outcome.payload)
+    const length = isWanted ? outcome.payload.length : 0
+    if (this.length > 0) this.makeRoom(length, now)
+    if (!isWanted || this.length + length > lengthMax) return
     this.byId.set(id, { length, readAt: now, outcome: isRepeated ? outcome : undefined })
     this.length += length
   }
 
-  private dropIdle(now: number): void {
+  private makeRoom(length: number, now: number): void {
     for (const [id, { readAt }] of this.byId) {
-      if (now - readAt < idleMillisMax) return
+      if (now - readAt < (this.length + length > lengthMax ? inUseMillis : idleMillisMax)) return
       this.delete(id)
     }
   }

@@ -101,7 +101,7 @@ describe("a large cached result", () => {
     "R66: The value of a `success` schema is not copied, so later calls do not share it",
     ({ dlock, lengths }, id) =>
       Effect.gen(function*() {
-        const schema = { success: Schema.Array(Schema.String), error: Schema.Never }
+        const schema = { success: Schema.Array(Schema.String), error: Schema.String }
         const values = yield* Effect.replicateEffect(
           dlock.fanout(id, Effect.succeed(["x".repeat(5_000)]), { keep, schema }),
           5
@@ -120,6 +120,7 @@ it("R66: A process remembers at most 16 MiB, keeps what is in use, and drops wha
     return ids.filter((id) => known.get(id) !== undefined)
   }
   assert.deepStrictEqual(readAt(0, ids), ids.slice(0, 16))
-  assert.deepStrictEqual(readAt(59_999, ["0", "19"]), ids.slice(0, 16))
+  assert.deepStrictEqual(readAt(1_999, ["0", "19"]), ids.slice(0, 16))
+  assert.deepStrictEqual(readAt(2_000, ["19"]), ["0", ...ids.slice(2, 16), "19"])
   assert.deepStrictEqual(readAt(60_000, ["19"]), ["0", "19"])
 })

@@ -47,7 +47,7 @@ it("A job that runs each second goes on through the repeated hour", () => {
 it.for("ACT ART AST BST CST ECT EST IST MIT MST NST PRT PST SST VST bst".split(" "))(
   "The zone %s is rejected, and the error says what the runtime takes it for",
   (zone) => {
-    const error = Result.getOrThrow(Result.flip(Result.try(() => ticksOf("@daily", zone))))
+    const error = Result.getOrElse(Result.try(() => ticksOf("@daily", zone)), String)
     const [, readAs] = /^TypeError.*ambiguous abbreviation.* reads as ([^ .]+)/.exec(String(error))!
     const midnight = new Date(ticksOf("@daily", readAs).after(utc("07-01T00:00")))
     assert.strictEqual(midnight.toLocaleTimeString("en-GB", { timeZone: zone }), "00:00:00")
