@@ -258,6 +258,8 @@ describe("the ACL of docs/operations.md", () => {
       const { port, url } = yield* redis
       const admin = yield* client(url)
       yield* Effect.promise(() => admin.call("ACL", "SETUSER", "app", ...rules))
+      // Pins need further commands.
+      yield* Effect.promise(() => admin.call("CONFIG", "SET", "maxmemory", "1gb", "maxmemory-policy", "volatile-lru"))
 
       yield* Effect.promise(() => admin.hset("dlock:flight:{taken}:state", "name", "foreign"))
       const refusesForeignHash = Effect.map(
