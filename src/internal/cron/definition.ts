@@ -69,7 +69,8 @@ const zoneOf = (name: unknown): DateTime.TimeZone => {
     )
   }
   return Option.getOrThrowWith(
-    typeof name === "string" ? DateTime.zoneFromString(name) : Option.none(),
+    // Effect 3 takes "GMT" for the beginning of an offset.
+    typeof name === "string" ? DateTime.zoneFromString(name.replace(/^GMT$/i, "UTC")) : Option.none(),
     () => Options.invalid("timeZone", `the name of a time zone, such as "Europe/Berlin"`, name)
   )
 }

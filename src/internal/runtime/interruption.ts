@@ -11,6 +11,6 @@ export const interruptWhenInterruptible = (fiber: Edition.AnyFiber): Effect.Effe
   Effect.flatMap(canAwaitInterruptible, (canAwait) =>
     Edition.callback<void>((resume) => {
       const now = Effect.sync(() => Edition.interrupt(fiber))
-      const afterRegion = () => resume(Effect.andThen(Effect.yieldNow, now))
+      const afterRegion = () => resume(Effect.andThen(Edition.turnAfterResume, now))
       if (!canAwait || !Edition.Internals.onInterruptible(fiber, afterRegion)) resume(now)
     }))

@@ -48,6 +48,15 @@ describe("R72: success always counts", () => {
   }
 })
 
+test("A shutdown stops a loop of uninterruptible steps after the one that is under way", (fleet) =>
+  Effect.gen(function*() {
+    let steps = 0
+    const work = Effect.forever(Effect.uninterruptible(Effect.andThen(Effect.sync(() => steps++), deaf(10))))
+    yield* (yield* running(fleet, { work, recover: false })).shutDown
+    yield* fleet.at(90)
+    assert.strictEqual(steps, 1)
+  }))
+
 describe("R72: a run that is not repeated", () => {
   const failures: Record<string, NonNullable<HostOptions["work"]>> = {
     "fails": Effect.fail("broken"),
