@@ -8,8 +8,10 @@
  * `GET` and `HEAD` requests share a response if they have the same method, URL and headers. All headers count, except
  * {@link harmlessHeaders} and those in the option `ignore`. So two users, two tenants and two languages never share,
  * and two callers with the same token do. The option `vary` lists the headers that count instead. The
- * `FetchHttpClient.RequestInit` counts too, and on a server the client's address. A request to a loopback or link-local
- * address, such as `localhost`, is shared only by processes with the same host name. These requests are never shared:
+ * `FetchHttpClient.RequestInit` counts too, and on a server the client's address. A client's request to a loopback or
+ * link-local address, such as `localhost`, is shared only by processes with the same host name.
+ *
+ * These requests are never shared:
  *
  * - with a body, with `Range`, `Upgrade` or `Cache-Control: no-store`;
  * - with a user in the URL, `credentials: "include"`, your own `Fetch`, or an object in `RequestInit`, such as a

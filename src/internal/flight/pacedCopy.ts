@@ -3,6 +3,7 @@
  * copies would otherwise be in memory before the first caller could drop its own, and no lease would be renewed
  * meanwhile.
  */
+import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import { afterTurn, hasFakeTimers } from "../runtime/eventLoop.js"
 import { copyOf, isNested, measuredCopyOf } from "./copy.js"
@@ -25,17 +26,24 @@ interface Pace {
 
 const paces = new WeakMap<object, Pace>()
 
+/** Such a clock would run ahead of the turns, and callers would time out. `TestClock` shows itself by its date. */
+const isClockFake = Effect.map(
+  Clock.currentTimeMillis,
+  // eslint-disable-next-line no-restricted-properties -- It is only compared with Effect's.
+  (now) => hasFakeTimers() || Math.abs(now - Date.now()) > 1_000
+)
+
 /** The first caller of a result never waits, and its copy tells the size. */
 export const pacedCopyOf = <A>(result: A): Effect.Effect<A> => {
   if (!isNested(result)) return Effect.succeed(result)
   const pace = paces.get(result)
   if (pace === undefined) {
     const { copy, size } = measuredCopyOf(result)
-    // A fake clock would run ahead of the turns, and callers would time out.
-    if (size > smallSizeMax && !hasFakeTimers()) {
-      paces.set(result, { copiesPerTurn: Math.ceil(sizePerTurn / size), callers: 1 })
-    }
-    return Effect.succeed(copy)
+    if (size <= smallSizeMax) return Effect.succeed(copy)
+    return Effect.map(isClockFake, (isFake) => {
+      if (!isFake) paces.set(result, { copiesPerTurn: Math.ceil(sizePerTurn / size), callers: 1 })
+      return copy
+    })
   }
   if (pace.callers++ % pace.copiesPerTurn === 0) addTurn(pace)
   const { turn } = pace

@@ -138,6 +138,7 @@ const asError = (json: unknown): unknown => {
   if (tag === undefined || name === undefined || message === undefined) return json
   const error = Object.defineProperties(new Data.Error<object>(Object(json)), {
     message: { enumerable: true },
+    ...Predicate.hasProperty(json, "cause") && { cause: { value: json.cause, enumerable: true } },
     [original]: { value: json }
   })
   // A class is known by its name, or by its tag if it has a field `name` of its own.

@@ -9,6 +9,7 @@
 import * as Predicate from "effect/Predicate"
 import { excerpt, inQuotes } from "../util/listed.js"
 import { addsNothing, builtInOf, isDriverList } from "./builtIns.js"
+import { originalOf } from "./storedErrors.js"
 
 /** Explains why a value is not JSON, such as `$.user.link is an instance of URL, which is not JSON`. */
 export const whyNotJson = (value: unknown): string | undefined => explain(value, () => false)
@@ -61,6 +62,8 @@ const flawOfObject = (value: object, walk: Walk): Flaw | undefined => {
   const isAllowed = walk.allows(value)
   if (isAllowed && !Array.isArray(value)) return flawOfBuiltIn(value, walk)
   if (!isAllowed && !isPlainPrototype(Object.getPrototypeOf(value), Array.isArray(value))) {
+    // The failure of an inner job stands for its fields.
+    if (originalOf(value) !== value) return flawOf({ ...value }, { ...walk, parents: [...walk.parents, value] })
     return flaw(`is ${kindOf(value)}, which is not JSON`)
   }
   walk.parents.push(value)

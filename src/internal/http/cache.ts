@@ -32,6 +32,8 @@ export interface ShareableRequest {
   readonly logName: string
   /** The flight id under which the generation of its url is cached. */
   readonly generationId: string
+  /** Begins that generation for a client that has written to the same path (see `ownWrites.ts`). */
+  readonly ownWrite?: string
   readonly headers: Readonly<Record<string, string>>
   /** Whether this process creates the response itself, and does not request it from another server. */
   readonly isOrigin: boolean
@@ -269,8 +271,10 @@ export const share = <R>(
   return Effect.gen(function*() {
     const arrivedAt = yield* Clock.currentTimeMillis
     // The generation is read while the response is requested, so a silent Redis delays a request only once.
-    const generation = yield* Effect.forkChild(
-      Effect.interruptible(generationFor("read", dlock, settings, request.generationId))
+    const generation = yield* generationFor("read", dlock, settings, request.generationId).pipe(
+      Effect.map((stored) => stored && (request.ownWrite ?? "") + stored),
+      Effect.interruptible,
+      Effect.forkChild
     )
     const { outcome } = new CachedRead(dlock, settings, request, job, arrivedAt, generation)
     // R82 (leftover work): the response can belong to another url, and then it has not waited for this generation.

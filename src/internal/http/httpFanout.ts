@@ -184,8 +184,8 @@ const wrap = <E extends HttpClientError.HttpClientError, R>(
       Effect.gen(function*() {
         const facts = yield* Client.factsOf(request, settings.key?.(request), services)
         const generationId = Request.generationIdOf(namespace, facts)
-        const mark = ownWrites.markOf(facts, generationId, yield* Clock.currentTimeMillis)
-        return { facts, generationId, shared: yield* shareUnlessNested(namespace, facts, settings, mark) }
+        const { ofGeneration, ofId } = ownWrites.marksOf(facts, generationId, yield* Clock.currentTimeMillis)
+        return { facts, generationId, ofGeneration, shared: yield* shareUnlessNested(namespace, facts, settings, ofId) }
       })
 
     // Only this step gets the layer's services. They include its scope, which must not be taken for the caller's.
@@ -203,7 +203,7 @@ const wrap = <E extends HttpClientError.HttpClientError, R>(
     return HttpClient.transform(self, (alone, request) =>
       Effect.gen(function*() {
         const own = yield* Effect.context<never>()
-        const { facts, generationId, shared } = yield* prepare(request, own)
+        const { facts, generationId, ofGeneration: ownWrite, shared } = yield* prepare(request, own)
         if (Request.isUnsafe(facts)) {
           return yield* Client.executeUnsafe(alone, ownWrites.add(facts, invalidate(generationId)))
         }
@@ -219,7 +219,7 @@ const wrap = <E extends HttpClientError.HttpClientError, R>(
         >(
           dlock,
           settings,
-          { id: shared.value.id, logName, generationId, headers: facts.headers, isOrigin: false },
+          { id: shared.value.id, logName, generationId, ownWrite, headers: facts.headers, isOrigin: false },
           {
             produce: Client.produce(Edition.sendOutside(scope, send, request), sent, shared.value, settings.limits),
             replay: (outcome) => Client.replay(request, sent, outcome),

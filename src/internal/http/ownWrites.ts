@@ -2,6 +2,9 @@
  * Lets a client read its own writes. After a write, the ids of its requests for that path end in a random mark, which no
  * earlier request has. They neither join such a request nor wait for it, and other processes are not affected. The mark
  * expires when no response from before the write can be left, and the client then shares with the others again.
+ *
+ * With a cache, each write would leave a response behind under its mark. So there the id has one mark for all writes of
+ * the client, and the write's own mark becomes part of the cache generation.
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -17,6 +20,14 @@ interface Write {
   readonly invalidated: string | undefined
 }
 
+interface Marks {
+  /** The end of a request's id. */
+  readonly ofId: string
+  readonly ofGeneration: string
+}
+
+const unmarked: Marks = { ofId: "", ofGeneration: "" }
+
 const hashOf = ({ url = "" }: RequestFacts): string => sha256(pathOf(url))
 
 /** One of 4,096. */
@@ -27,6 +38,7 @@ export class OwnWrites {
   private readonly writes = new Map<string, Write>()
   /** Writes that were evicted early. Each marks all paths of its bucket, which costs sharing but is never stale. */
   private readonly evicted = new Map<string, Write>()
+  private readonly mark = ` ${makeSecret()}`
 
   constructor(private readonly markMillis: number) {}
 
@@ -47,12 +59,14 @@ export class OwnWrites {
     })
   }
 
-  /** The end of a request's id. It is empty unless the client has recently written to the request's path. */
-  markOf(request: RequestFacts, generationId: string, now: number): string {
-    if (this.writes.size === 0) return ""
+  /** Both are empty unless the client has recently written to the request's path. */
+  marksOf(request: RequestFacts, generationId: string, now: number): Marks {
+    if (this.writes.size === 0) return unmarked
     const hash = hashOf(request)
     const write = this.writes.get(hash) ?? this.evicted.get(bucketOf(hash))
-    return write === undefined || write.expiresAt <= now || write.invalidated === generationId ? "" : write.mark
+    if (write === undefined || write.expiresAt <= now || write.invalidated === generationId) return unmarked
+    // In an outage no generation is compared.
+    return { ofId: write.invalidated === undefined ? write.mark : this.mark, ofGeneration: write.mark }
   }
 
   private trim(now: number): void {

@@ -52,6 +52,18 @@ it.live("G42: A failure that is no tagged error stays as it is, and an outer job
     assert.deepInclude({ ...yield* Effect.flip(outer) }, { _tag: "NotFound", id: 1, tenant: "acme" })
   }).pipe(Effect.provide(Dlock.layerMemory)))
 
+it.live("The failure of an inner job can be part of an outer job's result, and keeps its cause", () =>
+  Effect.gen(function*() {
+    const problem = { _tag: "Invalid", name: "email", message: "is taken", cause: { code: 1 } }
+    const inner = Effect.flip(Dlock.fanout("inner", Effect.fail(problem)))
+    assert.deepStrictEqual({ ...yield* inner }, problem)
+    // A date makes the result take the other form.
+    for (const at of [0, new Date(0)]) {
+      const outer = Effect.map(Effect.orDie(inner), (error) => ({ at, problems: [error as typeof problem] }))
+      assert.deepStrictEqual(yield* Dlock.fanout("outer", outer), { at, problems: [problem] })
+    }
+  }).pipe(Effect.provide(Dlock.layerMemory)))
+
 it.live("A failure that the schema lacks is named in the `FanoutError`", () =>
   Effect.gen(function*() {
     const cases = [[new Slow({ message: "2 s" }), `Slow "2 s"`], [new Forbidden(), "Forbidden"], [

@@ -1,7 +1,9 @@
 /** Each caller has its own value, and a hit does not fetch a large one that its process has (R66, hits are reads). */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
 import * as Schema from "effect/Schema"
+import * as TestClock from "effect/testing/TestClock"
 import { randomUUID } from "node:crypto"
 import { Dlock } from "../../../src/index.js"
 import { KnownOutcomes } from "../../../src/internal/flight/knownOutcomes.js"
@@ -30,6 +32,15 @@ it.live("Effect callers of one run cannot see each other's changes", () =>
   Effect.gen(function*() {
     const call = Effect.map(Dlock.fanout("k", Effect.delay(Effect.sync(() => rowsOf(1)), 10)), spoil)
     yield* Effect.all([call, call, call], { concurrency: 3 })
+  }).pipe(Effect.provide(Dlock.layerMemory)))
+
+it.effect("Under `TestClock`, many callers of a large result all get their copies before their timeout", () =>
+  Effect.gen(function*() {
+    const job = Effect.delay(Effect.succeed(Array.from({ length: 100_000 }, (_, i) => i)), "1 second")
+    const call = Effect.asVoid(Effect.timeout(Dlock.fanout("k", job), "2 seconds"))
+    const calls = yield* Effect.forkChild(Effect.replicateEffect(call, 100, { concurrency: "unbounded" }))
+    yield* TestClock.adjust("3 seconds")
+    yield* Fiber.join(calls)
   }).pipe(Effect.provide(Dlock.layerMemory)))
 
 describe("a large cached result", () => {

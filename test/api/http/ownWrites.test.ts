@@ -126,3 +126,20 @@ it.effect("With `keep`, a writer gets no older response after its write could no
     site.isStoreDown = false
     assert.strictEqual(yield* writer.read("/cart"), 1)
   }).pipe(inMemory, TestEdition.silent))
+
+it.effect("With `keep`, each write and read replaces the writer's response, and adds no further one", () =>
+  Effect.gen(function*() {
+    const { site, writer } = yield* twoClients({ keep: "1 hour" })
+    const round = Effect.andThen(writer.write("/cart"), Effect.replicateEffect(writer.read("/cart?page=2"), 2))
+    assert.deepStrictEqual([yield* Effect.replicateEffect(round, 3), site.reads], [[[1, 1], [2, 2], [3, 3]], 3])
+    assert.strictEqual(new Set(site.ids.filter((id) => id.includes(" GET "))).size, 1)
+  }).pipe(inMemory))
+
+it.effect("With `keep`, a read after a second write does not join the writer's request from before it", () =>
+  Effect.gen(function*() {
+    const { begin, gate, writer } = yield* twoClients({ keep: "1 hour" })
+    yield* Effect.all([writer.write("/cart"), gate.close])
+    const between = yield* Effect.tap(begin(writer, "/cart?page=2"), () => writer.write("/cart"))
+    const after = yield* Effect.tap(begin(writer, "/cart?page=2"), () => gate.open)
+    assert.deepStrictEqual([yield* Fiber.join(between), yield* Fiber.join(after)], [1, 2])
+  }).pipe(inMemory))
