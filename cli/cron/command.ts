@@ -10,6 +10,7 @@ import { dueFootnote, holderOf, isDue, iso, nextTickOf, resultOf } from "../shar
 import { causeOf } from "../shared/errors.js"
 import { toJson } from "../shared/json.js"
 import { startsWith } from "../shared/listing.js"
+import { whereLooked } from "../shared/place.js"
 import { connected, dlock } from "../shared/settings.js"
 
 interface Entry {
@@ -71,7 +72,7 @@ const tableOf = (entries: ReadonlyArray<Entry>): ReadonlyArray<string> => {
 
 export const cron = Command.make("cron", { startsWith }, ({ startsWith }) =>
   Effect.gen(function*() {
-    const { json, prefix } = yield* dlock
+    const { json } = yield* dlock
     const crons = yield* cronsOf(yield* Dlock.Dlock)
     const keys = (yield* crons.keys).filter((key) => key.startsWith(startsWith))
     const entries = (yield* Effect.forEach(keys, (key) => read(crons, key, json), { concurrency })).flat()
@@ -79,7 +80,7 @@ export const cron = Command.make("cron", { startsWith }, ({ startsWith }) =>
     if (lines.length > 0) yield* Console.log(lines.join("\n"))
     if (keys.length === 0 && !json) {
       const filter = startsWith === "" ? "" : ` whose key starts with "${startsWith}"`
-      yield* Console.error(escaped(`dlock: Found no cron job${filter} under the prefix "${prefix}".`))
+      yield* Console.error(escaped(`dlock: Found no cron job${filter} ${yield* whereLooked}.`))
     }
   }).pipe(Effect.provide(connected()))).pipe(
     Command.withDescription(

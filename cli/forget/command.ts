@@ -6,6 +6,7 @@ import * as Effect from "effect/Effect"
 import * as Dlock from "../../src/Dlock.js"
 import { escaped } from "../../src/internal/util/listed.js"
 import { toJson } from "../shared/json.js"
+import { printWhereLooked } from "../shared/place.js"
 import { connected, dlock } from "../shared/settings.js"
 
 const input = { id: Argument.String("id").pipe(Argument.withDescription("The id that the program passes to fanout")) }
@@ -24,6 +25,7 @@ export const forget = Command.make("forget", input, ({ id }) =>
     yield* Dlock.forget(id)
     const [wasCached, isRunning] = [cached !== undefined, leader !== undefined]
     yield* Console.log(json ? toJson({ id, wasCached, isRunning }) : summary(id, wasCached, isRunning))
+    if (!json && !wasCached && !isRunning) yield* printWhereLooked
   }).pipe(Effect.provide(connected()))).pipe(
     Command.withDescription("Delete the result that fanout has cached, so that the next call runs the job again."),
     Command.withShortDescription("Delete a cached result of fanout"),

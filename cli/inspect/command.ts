@@ -8,6 +8,7 @@ import * as Dlock from "../../src/Dlock.js"
 import { escaped } from "../../src/internal/util/listed.js"
 import { kindFlag, kinds } from "../shared/flags.js"
 import { toJson } from "../shared/json.js"
+import { printWhereLooked } from "../shared/place.js"
 import { connected, dlock } from "../shared/settings.js"
 import type { Inspection } from "../shared/view.js"
 import { count, delayOf, formatDuration, holdersOf, isExpired, waitingIn } from "../shared/view.js"
@@ -74,7 +75,9 @@ export const inspect = Command.make("inspect", input, ({ key, kinds }) =>
     for (const inspection of inUse.length > 0 ? inUse : all.slice(0, 1)) {
       yield* Console.log(json ? toJson(inspection) : describe(inspection))
     }
-    if (!json && kinds.includes("lock")) yield* showCron(key)
+    if (json) return
+    const isCronJob = kinds.includes("lock") && (yield* showCron(key))
+    if (inUse.length === 0 && !isCronJob) yield* printWhereLooked
   }).pipe(Effect.provide(connected()))).pipe(
     Command.withDescription(
       "Show the holders of a key, their remaining time, the number of waiters, the age of a cached result, and " +

@@ -22,9 +22,10 @@ const describe = (key: string, record: CronRecord, now: number): string => {
   ].join("\n")
 }
 
-/** Prints nothing for a key without a record. */
-export const showCron = (key: string): Effect.Effect<void, Dlock.BackendError, Dlock.Dlock> =>
+/** Returns whether the key has a record, and prints nothing otherwise. */
+export const showCron = (key: string): Effect.Effect<boolean, Dlock.BackendError, Dlock.Dlock> =>
   Effect.gen(function*() {
     const { now, record } = yield* (yield* cronsOf(yield* Dlock.Dlock)).inspect(key)
     if (record !== undefined) yield* Console.log(describe(key, record, now))
+    return record !== undefined
   })

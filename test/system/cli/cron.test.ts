@@ -43,7 +43,7 @@ const objectsIn = (text: string) => text.trim().split("\n").map((line) => JSON.p
 it.live("`dlock cron` prints a row for each record, sorted by key, with one footnote", () =>
   Effect.gen(function*() {
     const { cron, store } = yield* setup
-    assert.include((yield* cron()).stderr, `Found no cron job under the prefix "dlock"`)
+    assert.match((yield* cron()).stderr, /Found no cron job in database 0 at \S+ under the prefix "dlock"/)
     assert.include(yield* cron("--json"), { code: 0, stdout: "", stderr: "" })
     const next = Date.parse("2100-01-01")
     yield* store.advance("{b}\n", offerOf({ state: "Stopped", fence: 0, holder: "web-2" }))

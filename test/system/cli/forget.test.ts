@@ -29,7 +29,7 @@ it("`dlock inspect` shows a cached result without its value, and `dlock forget` 
     stdout: `Deleted the cached result of "cli/prices".\n`,
     stderr: ""
   })
-  assert.deepStrictEqual(await forget(), { code: 0, stdout: `"cli/prices" has no cached result.\n`, stderr: "" })
+  assert.include(await forget(), { code: 0, stdout: `"cli/prices" has no cached result.\n` })
   assert.strictEqual(await ask("new"), "new")
 })
 

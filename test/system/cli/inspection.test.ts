@@ -93,7 +93,8 @@ describe("dlock ls", () => {
     const { code, stderr } = await runCli(server.url, ["ls", "--prefix", "another"])
     assert.deepStrictEqual([code, stderr], [
       0,
-      "dlock: Found nothing under the prefix \"another\". " + listsOnly + " This database has locks under \"dlock\".\n"
+      `dlock: Found nothing in database 0 at ${new URL(server.url).host} under the prefix "another". ${listsOnly} ` +
+      `This database has locks under "dlock".\n`
     ])
   })
 
@@ -101,8 +102,8 @@ describe("dlock ls", () => {
     const { stderr } = await runCli(server.url, ["ls", "orders/", "--kind", "flight"])
     assert.strictEqual(
       stderr,
-      "dlock: Found no key that starts with \"orders/\" with --kind flight under the prefix \"dlock\". " + listsOnly +
-        "\n"
+      `dlock: Found no key that starts with "orders/" with --kind flight in database 0 at ${new URL(server.url).host} ` +
+        `under the prefix "dlock". ${listsOnly}\n`
     )
   })
 
