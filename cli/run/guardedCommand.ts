@@ -169,6 +169,6 @@ export const runGuarded =
       )
       const code = yield* Effect.raceFirst(ended, expired)
       const watchdogCode = yield* watchdog.dismiss
-      if (code === "expired" || watchdogCode === stoppedCode) return yield* lockLost(lock.key, "Unreachable")
+      if (code === "expired" || watchdogCode === stoppedCode) return yield* lockLost(lock.key, "Unreachable", ttl)
       return watchdogCode === 0 ? code : yield* unwatched
     }))

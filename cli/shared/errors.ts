@@ -1,6 +1,7 @@
 /** Turns an error into an exit code and one line of text. */
 import * as CliError from "effect/cli/CliError"
 import * as Data from "effect/Data"
+import * as Duration from "effect/Duration"
 import type { LockLostError } from "../../src/DlockError.js"
 import { BackendError, InvalidKeyError, LockAcquisitionError } from "../../src/DlockError.js"
 
@@ -98,11 +99,11 @@ const lossDescriptions: Partial<Record<LockLostError["reason"], string>> = {
   Superseded: "Redis no longer knows it"
 }
 
-export const lockLost = (key: string, reason: LockLostError["reason"]): CommandError =>
+export const lockLost = (key: string, reason: LockLostError["reason"], ttl: Duration.Duration): CommandError =>
   new CommandError({
     reason: "Lost",
     message: `The lock on "${key}" was lost while the command ran: ${
-      lossDescriptions[reason] ?? "it was not renewed in time"
+      lossDescriptions[reason] ?? `it was not renewed in time (--ttl is ${Duration.format(ttl)})`
     }.`
   })
 

@@ -6,6 +6,7 @@ import { isLost, lossDetails } from "../lease/leaseMachine.js"
 import type { LiveLease } from "../lease/leaseScheduler.js"
 import { startAfter } from "../runtime/fibers.js"
 import { overrunMillis } from "../timing/limits.js"
+import { ttlIs } from "../util/evidence.js"
 import type { BoundLease } from "./holds/holdIndex.js"
 
 /** The last warning about each lease, which can guard many effects. */
@@ -33,9 +34,9 @@ export const warnOfOverrun = (
   if (state._tag === "Held" && !state.isOverdue) {
     return warnAfter(terms.ttlMillis, `The work under ${keys} was asked to stop, but still holds its lock`)
   }
-  return isLost(state)
-    ? warnAfter(overrunMillis, `The work under ${keys} is still running although its lock is lost`)
-    : undefined
+  if (!isLost(state)) return undefined
+  const ifExpired = state.evidence === undefined ? "" : ` (${ttlIs(terms.ttlMillis)})`
+  return warnAfter(overrunMillis, `The work under ${keys} is still running although its lock is lost${ifExpired}`)
 }
 
 /** Without renewal, a lock is often meant to expire while its holder goes on. */

@@ -100,7 +100,7 @@ export class Finish {
 
   private reportSuperseded(): void {
     // A later join of this process replaces the token if it comes first (R37, never following oneself).
-    if (this.engine.finishing.get(this.flight.id) === this.token) this.report?.onLost()
+    if (this.engine.finishing.get(this.flight.id) === this.token) this.report?.onLost(this.flight.terms)
     else if (this.lastFailure !== undefined) this.reportNotStored(this.lastFailure)
   }
 

@@ -7,7 +7,7 @@ import * as Option from "effect/Option"
 import type { LockLostError } from "../../DlockError.js"
 import { BackendError, LockAcquisitionError } from "../../DlockError.js"
 import { messageOf } from "../diagnostics/foreignErrors.js"
-import { stepsInARow } from "../util/evidence.js"
+import { stepsInARow, ttlIs } from "../util/evidence.js"
 import { escaped } from "../util/listed.js"
 import type { Answer, Failed, Holder } from "./store.js"
 
@@ -107,7 +107,12 @@ export const ttlTooShort = (ttlMillis: number, what: string, tookMillis: number,
       }), so each lease ends before it can be used. Use a longer \`ttl\``
   )
 
-export const keepsExpiring = (key: string, runs: number, lastReason: LockLostError["reason"]): BackendError =>
+export const keepsExpiring = (
+  key: string,
+  ttlMillis: number,
+  runs: number,
+  lastReason: LockLostError["reason"]
+): BackendError =>
   backendError(
     "acquire",
     "Timeout",
@@ -115,7 +120,8 @@ export const keepsExpiring = (key: string, runs: number, lastReason: LockLostErr
     `the lease on "${escaped(key)}" ran out in ${runs} runs of the job in a row. ` +
       (lastReason === "MaxHold"
         ? "The job takes longer than `maxHold`, so raise that limit or shorten the job"
-        : `If the job blocks the event loop, use a \`ttl\` of at least twice its longest step. ${stepsInARow}`)
+        : `${ttlIs(ttlMillis)}. If the job blocks the event loop, use a \`ttl\` of at least twice its longest step. ` +
+          stepsInARow)
   )
 
 /** A copy of the error with some other fields. */
@@ -143,15 +149,20 @@ export const noTickets = (): BackendError =>
     "a quorum cannot hand over a lock. Release it here, and acquire it there"
   )
 
-export const queueEntryExpired = (): BackendError =>
-  backendError("refresh", "Timeout", "Unknown", "Redis was silent for so long that the place in the queue has expired")
+export const queueEntryExpired = (ttlMillis: number): BackendError =>
+  backendError(
+    "refresh",
+    "Timeout",
+    "Unknown",
+    `Redis was silent for so long that the place in the queue has expired (${ttlIs(ttlMillis)})`
+  )
 
-export const flightEntryExpired = (): BackendError =>
+export const flightEntryExpired = (ttlMillis: number): BackendError =>
   backendError(
     "refreshFlights",
     "Timeout",
     "Unknown",
-    "Redis was silent for so long that this caller's part in the flight has expired"
+    `Redis was silent for so long that this caller's part in the flight has expired (${ttlIs(ttlMillis)})`
   )
 
 /** The error of a failed store call. A defect becomes an error too, so that callers do not wait forever. */

@@ -2,11 +2,15 @@
  * What this process has seen of the cause of a failure, as sentences without their full stops. They are added to an error
  * or a log line, and claim no more than it knows.
  */
+import * as Duration from "effect/Duration"
 
 export type Evidence = ReadonlyArray<string>
 
 /** Each sentence follows a full stop, so that they continue a text that ends without one. */
 export const appended = (evidence: Evidence): string => evidence.map((sentence) => `. ${sentence}`).join("")
+
+/** Every report of an expiry has this. With its unit, it shows a `ttl` of 30 that was meant as seconds. */
+export const ttlIs = (ttlMillis: number): string => `\`ttl\` is ${Duration.format(Duration.millis(ttlMillis))}`
 
 /** `millis` is how late a timer was. A follower of a shared job can get this from another process, so `who` matters. */
 export const paused = (who: "The holder" | "This process", millis: number): string =>

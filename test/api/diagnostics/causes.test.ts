@@ -138,6 +138,7 @@ for (const [holder, line, hold] of holders) {
           const report = yield* reportOf(world, hold, fault(world), line)
           assert.deepStrictEqual(causesIn(report), causes, report)
           assert.notInclude(report, "\n")
+          if (!causes.includes("unknown")) assert.include(report, "`ttl` is 10s")
           if (!causes.includes("pause")) assert.notInclude(report, "event loop")
         })
     )
@@ -152,7 +153,7 @@ test(
       const { message } = yield* Effect.flip(dlock.withLock(block(12), "k"))
       assert.include(
         message,
-        "its lease expired. The holder was paused, or its event loop was blocked, for at least 8666 ms."
+        "its lease expired. `ttl` is 10s. The holder was paused, or its event loop was blocked, for at least 8666 ms."
       )
     })
 )
@@ -178,6 +179,19 @@ for (const [options, causes] of [[{ renew: false }, ["renewOff"]], [{ maxHold: 1
       })
   )
 }
+
+test(
+  "G113: A scheduled job that always outlasts its lease names its `ttl` in every report",
+  (_, timeline) =>
+    Effect.gen(function*() {
+      const { block, dlock, lines, logged } = yield* setup(timeline)
+      const job = Effect.uninterruptible(Effect.andThen(block(0.1), Effect.sleep("1 second")))
+      const { message } = yield* logged(Effect.flip(dlock.singleton("k", job, { ttl: 30, wait: 0 })))
+      assert.include(message, "in a row")
+      assert.include(lines.join(), "is still running")
+      for (const report of [message, ...lines]) assert.include(report, "`ttl` is 30ms")
+    })
+)
 
 test("G113: A shared job that ends right after its block names it too", (_, timeline) =>
   Effect.gen(function*() {
@@ -205,7 +219,7 @@ for (
           fault(world),
           "lost its lease"
         )
-        assert.match(report, /It may run twice\. No reply to the last renewal was read$/)
+        assert.match(report, /It may run twice\. `ttl` is 10s\. No reply to the last renewal was read$/)
       })
   )
 }

@@ -349,7 +349,7 @@ describe("a follower", () => {
     becomes(following(), at(3_100, heard(3_000, failed), { waitsForConnection: false }), ended, leave(), fail(cut)))
 
   it("G33: A follower fails when Redis was silent for so long that its part has expired", () =>
-    becomes(following(), at(ttl, "Due"), ended, leave(), fail(Errors.flightEntryExpired())))
+    becomes(following(), at(ttl, "Due"), ended, leave(), fail(Errors.flightEntryExpired(ttl))))
 
   it("A follower fails with the reason for which its refreshes failed", () =>
     becomes(following({ failure: cut }), at(ttl, "Due"), ended, leave(), fail(cut)))

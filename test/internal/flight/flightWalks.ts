@@ -37,7 +37,7 @@ const answer: FastCheck.Arbitrary<JoinAnswer | FlightAnswer> = FastCheck.oneof(
     { _tag: "Gone" },
     { _tag: "Outcome", payload: "", finishedAt: 0 },
     { _tag: "Cached", run: "r", payload: "" },
-    { _tag: "Failed", error: Errors.queueEntryExpired() }
+    { _tag: "Failed", error: Errors.queueEntryExpired(9_000) }
   )
 )
 
@@ -89,9 +89,9 @@ const happening: FastCheck.Arbitrary<Happening> = FastCheck.record({
         { _tag: "Finished", answer: { _tag: "Accepted" } },
         { _tag: "Finished", answer: { _tag: "Forgotten", forgottenAt: 0 } },
         { _tag: "Finished", answer: { _tag: "Superseded" } },
-        { _tag: "FinishFailed", error: Errors.queueEntryExpired(), isFinal: false, isAwaited: false },
-        { _tag: "FinishFailed", error: Errors.queueEntryExpired(), isFinal: false, isAwaited: true },
-        { _tag: "FinishFailed", error: Errors.queueEntryExpired(), isFinal: true, isAwaited: true },
+        { _tag: "FinishFailed", error: Errors.queueEntryExpired(9_000), isFinal: false, isAwaited: false },
+        { _tag: "FinishFailed", error: Errors.queueEntryExpired(9_000), isFinal: false, isAwaited: true },
+        { _tag: "FinishFailed", error: Errors.queueEntryExpired(9_000), isFinal: true, isAwaited: true },
         { _tag: "Closed" }
       ).map((event) => () => event)
     }

@@ -17,7 +17,9 @@ type Event = readonly [at: number, input: FlightInput]
 
 const answered = { _tag: "Answered", token: "token", sentAt: 0, calls: 1 } as const
 const granted = (at: number): Event => [at, { ...answered, answer: leads(0, terms.ttlMillis) }]
-const failed = (at: number): Event => [at, { ...answered, answer: { _tag: "Failed", error: flightEntryExpired() } }]
+const failed = (
+  at: number
+): Event => [at, { ...answered, answer: { _tag: "Failed", error: flightEntryExpired(9_000) } }]
 const due = (at: number): Event => [at, { _tag: "Due" }]
 const recheck = (at: number): Event => [at, { _tag: "RecheckNeeded" }]
 

@@ -390,7 +390,7 @@ describe("a waiter", () => {
     becomes(waiting(), at(2_000, "RefreshEarly"), waiting({ refreshingSince: 2_000 }), "Refresh"))
 
   it("G8, G79: A waiter fails when Redis was silent for so long that its place has expired", () =>
-    becomes(waiting(), at(ttl, "Due"), ended({ waitEnd: Errors.queueEntryExpired() }), "Leave", "Wake"))
+    becomes(waiting(), at(ttl, "Due"), ended({ waitEnd: Errors.queueEntryExpired(ttl) }), "Leave", "Wake"))
 
   it("A waiter fails with the reason for which its refreshes failed", () =>
     becomes(waiting({ failure: cut }), at(ttl, "Due"), ended({ waitEnd: cut }), "Leave", "Wake"))
@@ -478,6 +478,14 @@ describe("a holder", () => {
   it("G47, R13: A lease that the server does not know is lost", () =>
     becomes(held({ refreshedAt: 1 }), at(3_100, answered(3_000, gone)), over("Superseded"), ...lost))
 
+  it("G113: One that the server does not know after its deadline names its `ttl` instead of a fault of Redis", () =>
+    becomes(
+      held({ refreshedAt: 1, refreshingSince: 3_000 }),
+      at(8_908, answered(3_000, gone)),
+      over("Superseded", { evidence: ["`ttl` is 9s"] }),
+      ...lost
+    ))
+
   it("R13: A lease that the server has put back into the queue is lost", () =>
     becomes(held({ refreshedAt: 1 }), at(3_100, answered(3_000, inQueue())), over("Superseded"), ...lost))
 
@@ -563,21 +571,36 @@ describe("a holder", () => {
   const late = "The holder was paused, or its event loop was blocked, for at least 5908 ms"
 
   it("G61: A lease that was never renewed expires at its own deadline, and is known to be too short", () =>
-    becomes(held(), at(8_908, "Due"), over("Expired", { expiredUnrenewed: true, evidence: [late] }), ...lost))
+    becomes(
+      held(),
+      at(8_908, "Due"),
+      over("Expired", { expiredUnrenewed: true, evidence: ["`ttl` is 9s", late] }),
+      ...lost
+    ))
 
   it("G2, G46: A lease ends as unreachable at its own deadline while a renewal has no answer", () =>
-    becomes(held({ refreshedAt: 1, refreshingSince: 3_000 }), at(8_908, "Due"), over("Unreachable"), ...lost))
+    becomes(
+      held({ refreshedAt: 1, refreshingSince: 3_000 }),
+      at(8_908, "Due"),
+      over("Unreachable", { evidence: ["`ttl` is 9s"] }),
+      ...lost
+    ))
 
   it("G46: A lease ends as unreachable at its own deadline if its last renewal failed", () =>
     becomes(
       held({ failure: cut }),
       at(8_908, "Due"),
-      over("Unreachable", { expiredUnrenewed: true, evidence: ["The last renewal failed: cut", late] }),
+      over("Unreachable", { expiredUnrenewed: true, evidence: ["`ttl` is 9s", "The last renewal failed: cut", late] }),
       ...lost
     ))
 
   it("G51, R23: A lease is over for a caller that checks it after its deadline, though no alarm rang", () =>
-    becomes(held({ refreshedAt: 1 }), at(8_908, "Checked"), over("Expired", { evidence: [late] }), ...lost))
+    becomes(
+      held({ refreshedAt: 1 }),
+      at(8_908, "Checked"),
+      over("Expired", { evidence: ["`ttl` is 9s", late] }),
+      ...lost
+    ))
 
   it("A check before the deadline changes nothing", () => becomes(held(), at(8_907, "Checked"), held()))
 

@@ -35,7 +35,7 @@ const answer: FastCheck.Arbitrary<Answer> = FastCheck.oneof(
   waiting,
   FastCheck.record({ _tag: FastCheck.constant("Held" as const), remainingMillis, fence }),
   FastCheck.constant<Answer>({ _tag: "Gone" }),
-  FastCheck.constant<Answer>({ _tag: "Failed", error: Errors.queueEntryExpired() })
+  FastCheck.constant<Answer>({ _tag: "Failed", error: Errors.queueEntryExpired(9_000) })
 )
 
 interface Happening {

@@ -75,7 +75,7 @@ describe("a command that ignores SIGTERM never overlaps with the next holder", (
     await judge(holders)
     const { code, stderr } = await holders.first.ended
     assert.strictEqual(code, 76)
-    assert.match(stderr, /^dlock: The lock on "silent" was lost while .* not renewed in time.\n$/)
+    assert.match(stderr, /^dlock: The lock on "silent" was lost while .* not renewed in time \(--ttl is \d+s\)\.\n$/)
     await proxy.close()
   })
 
