@@ -17,7 +17,9 @@ const describePrefix = ({ keyPrefix, prefix }: Place): string => {
 export const describeEmptyList = ({ kinds = [], startsWith = "" }: Dlock.ListOptions) =>
   Effect.gen(function*() {
     const [{ prefix }, places] = [yield* dlock, yield* findPrefixes]
-    const others = places.filter((place) => place.prefix !== prefix || place.keyPrefix !== undefined).map(describePrefix)
+    const others = places.filter((place) => place.prefix !== prefix || place.keyPrefix !== undefined).map(
+      describePrefix
+    )
     const advice = others.length === 0 ? "" : ` This database has locks under ${others.slice(0, 10).join(", ")}.`
     const what = startsWith === "" ? "nothing" : `no key that starts with "${escaped(startsWith)}"`
     const ofKind = kinds.length === 1 ? ` with --kind ${kinds[0]}` : ""

@@ -20,7 +20,7 @@ import type { RedisServer } from "../../support/redisServer.js"
 import { startRedis } from "../../support/redisServer.js"
 import { countCommands } from "../../support/redisSpy.js"
 import { waitFor } from "../../support/until.js"
-import { makeJournal, runCli, startCli } from "./support.js"
+import { makeJournal, runCli, startCli, viewerRules } from "./support.js"
 
 let server: RedisServer
 let admin: Redis
@@ -102,7 +102,9 @@ describe("dlock ls", () => {
     const { stderr } = await runCli(server.url, ["ls", "orders/", "--kind", "flight"])
     assert.strictEqual(
       stderr,
-      `dlock: Found no key that starts with "orders/" with --kind flight in database 0 at ${new URL(server.url).host} ` +
+      `dlock: Found no key that starts with "orders/" with --kind flight in database 0 at ${
+        new URL(server.url).host
+      } ` +
         `under the prefix "dlock". ${listsOnly}\n`
     )
   })
@@ -175,7 +177,7 @@ describe("dlock release", () => {
       const holder = locks.runPromise(Effect.flip(Dlock.withLock(Effect.never, "released")))
       await waitFor(async () => (await locks.runPromise(Dlock.inspect("released"))).used === 1)
       const { stdout } = await runCli(server.url, ["release", "released", ...flags])
-      assert.match(stdout, flags.length === 0 ? /^Asked 1 holder of "released" to stop\.\n$/ : /^Took .* 1 holder\.\n$/)
+      assert.match(stdout, flags.length === 0 ? /^Asked 1 holder of "released" to stop\.\n/ : /^Took .* 1 holder\.\n$/)
       assert.strictEqual((await holder)._tag, "LockLostError")
     }
     const { code, stdout } = await runCli(server.url, ["release", "released", "--json"])
@@ -195,7 +197,8 @@ describe("dlock release --token", () => {
     await waitFor(async () => (await inspect()).used === 2)
     const [oldest, other] = (await inspect()).holders
     const { stdout } = await runCli(server.url, ["release", key, "--token", String(oldest?.fencingToken)])
-    assert.strictEqual(stdout, "Asked 1 holder of \"videos\" to stop.\n")
+    assert.match(stdout, /^Asked 1 holder of "videos" to stop\.\n/)
+    assert.deepStrictEqual(stdout.match(/--force.*/g), [`--force --token ${oldest?.fencingToken}`])
     await waitFor(async () => (await inspect()).used === 1)
     assert.strictEqual((await inspect()).holders[0]?.fencingToken, other?.fencingToken)
     await locks.runPromise(Fiber.interruptAll(holders))
@@ -273,14 +276,13 @@ const startCopy = async (): Promise<RedisServer> => {
 
 describe("the read-only user of docs/cli.md", () => {
   it("The read-only user can inspect everything, needs each of its permissions, and can change nothing", async () => {
-    const document = fs.readFileSync(new URL("../../../docs/cli.md", import.meta.url), "utf8")
-    const [, , , ...rules] = /^ACL SETUSER viewer .*?(?=^```)/ms.exec(document)![0].trim().split(/\s+/)
+    const rules = viewerRules("secret")
     const copy = await startCopy()
     const { url } = copy
     await Effect.runPromise(dueTick(copy, "visits"))
     const owner = new Redis(url)
     onTestFinished(() => owner.disconnect())
-    await owner.call("ACL", "SETUSER", "viewer", ...rules.map((rule) => rule.replace(/^>.*/, ">secret")))
+    await owner.call("ACL", "SETUSER", "viewer", ...rules)
     const viewer = url.replace("//", "//viewer:secret@")
     const { counts } = await countCommands(owner, async () => {
       for (const command of [["ls"], ["cron"], ["top"], ["inspect", "orders/1"], ["inspect", "visits"]]) {
