@@ -5,12 +5,14 @@ import * as Console from "effect/Console"
 import * as Effect from "effect/Effect"
 import { randomBytes } from "node:crypto"
 import type { Dlock } from "../../src/Dlock.js"
+import { describeEmptyList } from "../shared/emptyList.js"
 import { kindFlag, kinds } from "../shared/flags.js"
 import { toJson } from "../shared/json.js"
 import { startsWith } from "../shared/listing.js"
 import { connected, dlock } from "../shared/settings.js"
 import { Poller } from "./poller.js"
 import { handleRequest } from "./routes.js"
+import type { Request } from "./server.js"
 import { serve } from "./server.js"
 
 const input = {
@@ -30,19 +32,16 @@ const input = {
 export const board = Command.make("board", input, ({ port, release, ...options }) =>
   Effect.gen(function*() {
     const { json } = yield* dlock
-    const poller = new Poller(options)
+    const describeEmpty = describeEmptyList(options)
+    const context = yield* Effect.context<Dlock | Effect.Services<typeof describeEmpty>>()
+    const poller = new Poller(options, Effect.provide(describeEmpty, context))
     // Fails if Redis is unreachable at the start.
     yield* poller.poll
     const token = release ? randomBytes(16).toString("base64url") : undefined
-    const context = yield* Effect.context<Dlock>()
-    const server = yield* serve({
-      port,
-      handle: (request) => Effect.provide(handleRequest(token, request), context),
-      snapshot: () => JSON.stringify(poller.snapshot())
-    })
-    const url = `http://127.0.0.1:${server.port}/${token === undefined ? "" : `#${token}`}`
+    const handle = (request: Request) => Effect.provide(handleRequest(token, poller, request), context)
+    const url = `http://127.0.0.1:${yield* serve({ port, handle })}/${token === undefined ? "" : `#${token}`}`
     yield* Console.log(json ? toJson({ url }) : `The board is at ${url} until you press Ctrl-C.`)
-    yield* poller.run((change) => server.broadcast(JSON.stringify(change)))
+    return yield* poller.run
   }).pipe(Effect.scoped, Effect.provide(connected()))).pipe(
     Command.withDescription(
       "Serve a live page on 127.0.0.1 that shows holders, waiters and lost locks."

@@ -1,115 +1,129 @@
 /** Derives the history of each key from repeated observations. */
 import * as Duration from "effect/Duration"
-import type { Inspection } from "../shared/view.js"
-import { holdersOf, usageOf, waitingIn } from "../shared/view.js"
-import type { Change, Holding, KeyState } from "./messages.js"
+import type { Holder, Inspection } from "../shared/view.js"
+import { holdersOf, isExpired, isWorking, nameOf, rowOf, showKey } from "../shared/view.js"
+import type { Description, Holding, KeyState, Span } from "./messages.js"
+
+/** A holder at work, as it was last seen. */
+interface Lease {
+  readonly holding: Holding
+  readonly remaining: number
+  /** The most that it has had remaining, which is about its ttl. */
+  readonly ttl: number
+}
 
 export interface Track {
   /** The object stays the same until its content changes. */
   readonly state: KeyState
-  /** Since when each waiter has waited. The first waiter is served first. */
-  readonly queue: ReadonlyArray<number>
-  /** When the first lease ends, unless it is renewed. */
-  readonly leaseEnd: number
-  /** Whether all holders had finished their work when last seen. */
-  readonly isDone: boolean
-  /** The longest observed time on a lease, which is about its ttl. */
-  readonly ttlEstimate: number
+  readonly leases: ReadonlyArray<Lease>
 }
 
 /** Tracks by their `id`. */
 export type Tracks = ReadonlyMap<string, Track>
 
-/** How long to keep ended holds, and lost ones. */
-const retentionMillis = { released: 60_000, lost: 3_600_000 }
+export interface Poll {
+  /** When this observation has ended, and when the one before it began. */
+  readonly now: number
+  readonly previous: number
+  /** Whether one has failed in between, so that Redis may have lost its data. */
+  readonly isAfterOutage: boolean
+}
+
+const retentionMillis = { released: 60_000, unknown: 600_000, lost: 3_600_000 }
 
 /** Two observations of the same moment can differ by this. */
 const toleranceMillis = 1000
 
+const startOf = ({ heldFor }: Holder, now: number): number => now - Duration.toMillis(heldFor)
+
 /** A flight has no fencing token, so its start identifies it. */
-const isSame = (one: Holding, other: Holding): boolean =>
-  one.fencingToken === other.fencingToken &&
-  (one.fencingToken !== undefined || Math.abs(one.from - other.from) < toleranceMillis)
+const identityOf = (holder: Holder, leases: ReadonlyArray<Lease>, now: number): number =>
+  holder.fencingToken ??
+    leases.find(({ holding }) => Math.abs(holding.from - startOf(holder, now)) < toleranceMillis)?.holding.from ??
+    startOf(holder, now)
 
-interface PollTime {
-  readonly now: number
-  /** The time since the last observation. */
-  readonly gap: number
+const identify = ({ fencingToken, from }: Holding): number => fencingToken ?? from
+
+/** `rest` is what Redis still lists of the holder, which is a reservation or an expired lease. */
+const howEnded = ({ remaining, ttl }: Lease, rest: Holder | undefined, { isAfterOutage, now, previous }: Poll) => {
+  if (rest !== undefined) return rest.isKept ? "released" : "lost"
+  const gap = now - previous
+  if (isAfterOutage) return "unknown"
+  if (remaining > gap) return "released"
+  // A renewed lease never comes near its end. In a longer gap, its holder may have renewed and released it.
+  return gap < ttl / 2 ? "lost" : "unknown"
 }
 
-/**
- * Marks the holdings that are no longer present as ended, and drops old ones. A holding counts as lost if its lease has
- * run out.
- */
-const closeEndedHoldings = (
-  { isDone, leaseEnd, ttlEstimate, state }: Track,
-  present: ReadonlyArray<Holding>,
-  { gap, now }: PollTime
-) =>
-  state.holdings.map((holding): Holding => {
-    if (holding.until !== undefined || present.some((one) => isSame(one, holding))) return holding
-    // A renewed lease never comes near its end. After a long gap, the holder may have released it instead.
-    const isLost = !isDone && leaseEnd <= now && gap < ttlEstimate / 2
-    return { ...holding, until: now, ...isLost && { isLost } }
-  }).filter(({ isLost, until = now }) => now - until < (isLost ? retentionMillis.lost : retentionMillis.released))
-
-const advance = (track: Track, inspection: Inspection | undefined, time: PollTime): Track => {
-  const { now } = time
-  const { queue, state } = track
-  const holders = inspection === undefined ? [] : holdersOf(inspection).map((holder) => ({
-    fencingToken: holder.fencingToken,
-    metadata: holder.metadata,
-    from: now - Duration.toMillis(holder.heldFor),
-    leaseEnd: now + Duration.toMillis(holder.remaining),
-    isKept: holder.isKept === true
-  })).filter(({ leaseEnd }) => leaseEnd > now)
-  const waiting = inspection === undefined ? 0 : waitingIn(inspection)
-  const usage = inspection && usageOf(inspection)
-  const present = holders.map(({ isKept: _kept, leaseEnd: _end, ...holder }): Holding => ({ ...holder, waited: 0 }))
-  const open = state.holdings.filter(({ until }) => until === undefined)
-  const added = present.filter((one) => !open.some((other) => isSame(one, other)))
-    .map((one, i) => ({ ...one, waited: Math.max(0, one.from - (queue[i] ?? one.from)) }))
-  const stillWaiting = queue.slice(added.length, added.length + waiting)
-  const next = [...stillWaiting, ...Array.from({ length: waiting - stillWaiting.length }, () => now)]
-  const holdings = [...closeEndedHoldings(track, present, time), ...added]
-  const ends = holders.map(({ leaseEnd }) => leaseEnd)
-  const isUnchanged = usage === state.usage && waiting === state.waiting && next[0] === state.waitingSince &&
-    holdings.length === state.holdings.length && holdings.every((one, i) => one === state.holdings[i])
-  return {
-    state: isUnchanged ? state : { ...state, usage, waiting, waitingSince: next[0], holdings },
-    queue: next,
-    leaseEnd: Math.min(...ends),
-    isDone: holders.every(({ isKept }) => isKept),
-    ttlEstimate: Math.max(track.ttlEstimate, ...ends.map((end) => end - now))
-  }
+const end = (lease: Lease, rest: Holder | undefined, poll: Poll): Holding => {
+  const how = howEnded(lease, rest, poll)
+  const until = how === "unknown" ? poll.previous : Math.min(poll.now, poll.previous + lease.remaining)
+  return { ...lease.holding, until, end: { how, noticedAt: poll.now } }
 }
 
-const newTrack = (id: string, { key, kind }: Inspection): Track => ({
-  state: { id, key, kind, usage: undefined, waiting: 0, waitingSince: undefined, holdings: [] },
-  queue: [],
-  leaseEnd: Infinity,
-  isDone: false,
-  ttlEstimate: 0
-})
+const labelOf = (holder: Holder): string =>
+  [
+    ...holder.metadata === "" ? [] : [nameOf(holder)],
+    `fencing token ${holder.fencingToken}`,
+    ...holder.isKept ? ["a reservation"] : isExpired(holder) ? ["an expired lease"] : []
+  ].join(", ")
+
+const describe = (inspection: Inspection): Description => {
+  const { key, kind, notes, usage, waiting } = rowOf(inspection)
+  const occupants = holdersOf(inspection).flatMap((holder) =>
+    holder.fencingToken === undefined ? [] : [{ fencingToken: holder.fencingToken, label: labelOf(holder) }]
+  )
+  return { key, kind, keyText: showKey(key), usage, notes, occupants, waiting }
+}
+
+const unused = { usage: undefined, notes: "", occupants: [], waiting: 0 }
+
+const queuesAfter = (queues: ReadonlyArray<Span>, waiting: number, now: number): ReadonlyArray<Span> => {
+  const kept = queues.filter(({ until = now }) => now - until < retentionMillis.released)
+  const last = kept.at(-1)
+  if (last === undefined || last.until !== undefined) return waiting > 0 ? [...kept, { from: now }] : kept
+  return waiting > 0 ? kept : [...kept.slice(0, -1), { ...last, until: now }]
+}
+
+const areSame = <A>(one: ReadonlyArray<A>, other: ReadonlyArray<A>): boolean =>
+  one.length === other.length && one.every((item, i) => item === other[i])
+
+const textOf = ({ notes, occupants, usage, waiting }: Description): string =>
+  JSON.stringify([notes, occupants, usage, waiting])
+
+const advance = ({ leases, state }: Track, inspection: Inspection | undefined, poll: Poll): Track => {
+  const { now } = poll
+  const before = new Map(leases.map((lease) => [identify(lease.holding), lease]))
+  const seen = new Map((inspection ? holdersOf(inspection) : []).map((one) => [identityOf(one, leases, now), one]))
+  const next = [...seen].filter(([, holder]) => isWorking(holder)).map(([identity, holder]): Lease => {
+    const [known, remaining] = [before.get(identity), Duration.toMillis(holder.remaining)]
+    const holding = { fencingToken: holder.fencingToken, name: nameOf(holder), from: startOf(holder, now) }
+    before.delete(identity)
+    return { holding: known?.holding ?? holding, remaining, ttl: Math.max(known?.ttl ?? 0, remaining) }
+  })
+  const holdings = [
+    ...state.holdings.filter(({ end }) => end !== undefined && now - end.noticedAt < retentionMillis[end.how]),
+    ...[...before].map(([identity, lease]) => end(lease, seen.get(identity), poll)),
+    ...next.map(({ holding }) => holding)
+  ]
+  const described = { ...state, ...inspection ? describe(inspection) : unused }
+  const queues = queuesAfter(state.queues, described.waiting, now)
+  const isUnchanged = textOf(described) === textOf(state) && areSame(holdings, state.holdings) &&
+    areSame(queues, state.queues)
+  return { state: isUnchanged ? state : { ...described, holdings, queues }, leases: next }
+}
 
 /** Updates the tracks with a new observation. */
-export const observe = (tracks: Tracks, seen: ReadonlyArray<Inspection>, time: PollTime): Tracks => {
+export const observe = (tracks: Tracks, seen: ReadonlyArray<Inspection>, poll: Poll): Tracks => {
   const next = new Map<string, Track>()
-  const keep = (id: string, track: Track) => {
-    if (track.state.waiting > 0 || track.state.holdings.length > 0) next.set(id, track)
-  }
-  const unseen = new Map(tracks)
   for (const inspection of seen) {
     const id = `${inspection.kind} ${inspection.key}`
-    keep(id, advance(unseen.get(id) ?? newTrack(id, inspection), inspection, time))
-    unseen.delete(id)
+    const known = tracks.get(id) ?? { state: { ...describe(inspection), id, holdings: [], queues: [] }, leases: [] }
+    next.set(id, advance(known, inspection, poll))
   }
-  for (const [id, track] of unseen) keep(id, advance(track, undefined, time))
+  for (const [id, known] of tracks) {
+    if (next.has(id)) continue
+    const track = advance(known, undefined, poll)
+    if (track.state.holdings.length > 0) next.set(id, track)
+  }
   return next
 }
-
-/** The changes that turn the earlier tracks into the later ones. */
-export const changesOf = (before: Tracks, after: Tracks): Pick<Change, "states" | "gone"> => ({
-  states: [...after].flatMap(([id, { state }]) => before.get(id)?.state === state ? [] : [state]),
-  gone: [...before.keys()].filter((id) => !after.has(id))
-})

@@ -1,45 +1,72 @@
-/** The messages of the board to its pages. Times are in milliseconds since 1970, by the clock of the board. */
+/**
+ * The messages between the board and its pages. Times are in milliseconds since 1970, by the clock of the board. Texts
+ * are ready to be shown.
+ */
 
-/** A current or former holder. */
-export interface Holding {
+/** A time during which something was so, as far as the board has seen. */
+export interface Span {
+  readonly from: number
+  /** Undefined while it lasts. */
+  readonly until?: number
+}
+
+/** The work of a current or former holder. */
+export interface Holding extends Span {
   /** Undefined for a flight. */
   readonly fencingToken: number | undefined
-  readonly metadata: string
-  readonly from: number
-  /** How long the holder had waited, as far as the board has seen. */
-  readonly waited: number
-  /** Undefined while the holder still has the key. */
-  readonly until?: number
-  /** The lease expired, because its holder died or was cut off. */
-  readonly isLost?: true
+  readonly name: string
+  /** `lost`: its lease has expired. `unknown`: the board has not read the key in time, and `until` is its last sight. */
+  readonly end?: { readonly how: "released" | "lost" | "unknown"; readonly noticedAt: number }
 }
 
-export interface KeyState {
-  /** Contains the kind and the key. */
-  readonly id: string
-  readonly kind: "lock" | "semaphore" | "readWriteLock" | "flight"
+/** Whatever keeps a key: a holder, a reservation, or an expired lease in its `lockDelay`. */
+export interface Occupant {
+  readonly fencingToken: number
+  readonly label: string
+}
+
+export interface Description {
   readonly key: string
+  readonly kind: "lock" | "semaphore" | "readWriteLock" | "flight"
+  readonly keyText: string
   /** The permits in use of a semaphore, such as "1 of 4". */
   readonly usage: string | undefined
+  /** What `dlock ls` adds to the key. */
+  readonly notes: string
+  readonly occupants: ReadonlyArray<Occupant>
   readonly waiting: number
-  /** Since when the first waiter has waited. */
-  readonly waitingSince: number | undefined
+}
+
+export interface KeyState extends Description {
+  /** Contains the kind and the key. */
+  readonly id: string
   readonly holdings: ReadonlyArray<Holding>
+  /** When the key had waiters. Redis does not tell since when each of them has waited. */
+  readonly queues: ReadonlyArray<Span>
 }
 
-/** The changes since the last message. The first message to a page contains everything. */
+/** What has changed since the `readAt` that a page names. */
 export interface Change {
-  readonly now: number
-  /** Why the state is currently unknown. */
+  /** When the board last read all keys. */
+  readonly readAt: number
+  /** Why it has not read them since. */
   readonly problem: string | undefined
+  /** What to say if there is no key. */
+  readonly ifEmpty: string
   readonly states: ReadonlyArray<KeyState>
-  /** The `id` of each key that was unused for a while. */
-  readonly gone: ReadonlyArray<string>
+  /** The `id` of each key that was unused for a while. Undefined if `states` has all keys. */
+  readonly gone: ReadonlyArray<string> | undefined
 }
 
-/** A request of a page, with the token of the board. */
+export interface Answer extends Change {
+  /** Whether the page has the token of a board with `--release`. */
+  readonly mayRelease: boolean
+}
+
+/** It names the holders that the operator has seen, so it cannot hit a later one, however late or often it comes. */
 export interface ReleaseRequest {
   readonly key: string
   readonly kind: Exclude<KeyState["kind"], "flight">
+  readonly fencingTokens: ReadonlyArray<number>
   readonly force: boolean
 }

@@ -1,49 +1,65 @@
-/** Polls Redis for all held locks and waiters, and reports what has changed. */
+/** Polls Redis for all held locks and waiters, and tells each page what has changed since it last asked. */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import * as Dlock from "../../src/Dlock.js"
 import { formatError } from "../shared/errors.js"
 import type { Tracks } from "./history.js"
-import { changesOf, observe } from "./history.js"
+import { observe } from "./history.js"
 import type { Change } from "./messages.js"
 
 const minPauseMillis = 300
 
+/** A page that is further behind gets everything. */
+const keptPolls = 4
+
+/** The search for other prefixes scans the database once more. */
+const emptyTextMillis = 10_000
+
 export class Poller {
-  private tracks: Tracks = new Map()
-  private polledAt = 0
+  /** The results of the latest polls, the last one first. */
+  private polls: ReadonlyArray<{ readonly readAt: number; readonly tracks: Tracks }> = []
+  private startedAt = 0
   private problem: string | undefined
+  private empty = { text: "", until: -Infinity }
 
-  constructor(readonly options: Dlock.ListOptions) {}
+  constructor(readonly options: Dlock.ListOptions, private readonly describeEmpty: Effect.Effect<string>) {}
 
-  /** Everything that is known, for a new page. */
-  snapshot(): Change {
-    return { now: this.polledAt, problem: this.problem, ...changesOf(new Map(), this.tracks) }
+  changeSince(known?: number): Change {
+    const [{ readAt, tracks } = { readAt: 0, tracks: none }] = this.polls
+    const before = this.polls.find(({ readAt }) => readAt === known)?.tracks
+    return {
+      readAt,
+      problem: this.problem,
+      ifEmpty: this.empty.text,
+      states: [...tracks].flatMap(([id, { state }]) => before?.get(id)?.state === state ? [] : [state]),
+      gone: before && [...before.keys()].filter((id) => !tracks.has(id))
+    }
   }
 
   readonly poll = Effect.gen({ self: this }, function*() {
-    const seen = yield* Stream.runCollect(Dlock.list(this.options))
+    const startedAt = yield* Clock.currentTimeMillis
+    const seen = yield* Stream.runCollect(Dlock.list(this.options)).pipe(
+      Effect.tapError((error) => Effect.sync(() => this.problem = formatError(error)))
+    )
     const now = yield* Clock.currentTimeMillis
-    const before = this.tracks
-    this.tracks = observe(before, seen, { now, gap: now - this.polledAt })
-    this.polledAt = now
+    const isAfterOutage = this.problem !== undefined
+    const tracks = observe(this.polls[0]?.tracks ?? none, seen, { now, previous: this.startedAt, isAfterOutage })
+    if (tracks.size === 0 && now >= this.empty.until) {
+      this.empty = { text: yield* this.describeEmpty, until: now + emptyTextMillis }
+    }
+    this.polls = [{ readAt: now, tracks }, ...this.polls].slice(0, keptPolls)
+    this.startedAt = startedAt
     this.problem = undefined
-    return { now, problem: undefined, ...changesOf(before, this.tracks) } satisfies Change
+    return now - startedAt
   })
 
-  /** Pauses for as long as an observation takes, so that a long list keeps Redis busy half of the time at most. */
-  readonly run = (onChange: (change: Change) => Effect.Effect<void>) =>
-    Effect.gen({ self: this }, function*() {
-      const startedAt = yield* Clock.currentTimeMillis
-      const change = yield* Effect.catch(this.poll, (error) => this.fail(formatError(error)))
-      yield* onChange(change)
-      const tookMillis = change.now - startedAt
-      yield* Effect.sleep(Math.max(minPauseMillis, this.problem === undefined ? tookMillis : 0))
-    }).pipe(Effect.forever)
-
-  private fail(problem: string): Effect.Effect<Change> {
-    this.problem = problem
-    return Effect.map(Clock.currentTimeMillis, (now) => ({ now, problem, states: [], gone: [] }))
-  }
+  /** Pauses for as long as a poll takes, so that a long list keeps Redis busy half of the time at most. */
+  readonly run = Effect.suspend(() => this.poll).pipe(
+    Effect.orElseSucceed(() => 0),
+    Effect.flatMap((tookMillis) => Effect.sleep(Math.max(minPauseMillis, tookMillis))),
+    Effect.forever
+  )
 }
+
+const none: Tracks = new Map()

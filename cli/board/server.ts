@@ -10,6 +10,7 @@ import { UsageError } from "../shared/errors.js"
 
 export interface Request {
   readonly route: string
+  readonly query: URLSearchParams
   readonly authorization: string | undefined
   readonly body: string
 }
@@ -23,14 +24,6 @@ export interface Response {
 export interface Options {
   readonly port: number
   readonly handle: (request: Request) => Effect.Effect<Response>
-  /** The first message to a page. */
-  readonly snapshot: () => string
-}
-
-export interface Server {
-  readonly port: number
-  /** Sends a message to all open pages. */
-  readonly broadcast: (message: string) => Effect.Effect<void>
 }
 
 /** The page loads nothing from other sites, sends nothing to them, and cannot be framed. */
@@ -46,7 +39,8 @@ const headers = {
 
 const isLocal = (host = ""): boolean => /^(127\.0\.0\.1|localhost|\[::1\])(:\d+)?$/.test(host)
 
-const maxBodyLength = 10_000
+/** Enough for the fencing tokens of 50,000 holders. */
+const maxBodyLength = 1_000_000
 
 const bodyOf = async (request: http.IncomingMessage): Promise<string> => {
   let body = ""
@@ -57,30 +51,15 @@ const bodyOf = async (request: http.IncomingMessage): Promise<string> => {
   return body
 }
 
-/** A page that does not read its messages is disconnected. It connects again when it wakes up. */
-const maxUnreadBytes = 50_000_000
-
-const write = (page: http.ServerResponse, message: string): void => {
-  if (page.writableLength > maxUnreadBytes) page.destroy()
-  else page.write(`data: ${message}\n\n`)
-}
-
-export const serve = ({ handle, snapshot, port }: Options): Effect.Effect<Server, UsageError, Scope.Scope> =>
+/** Returns the port. */
+export const serve = ({ handle, port }: Options): Effect.Effect<number, UsageError, Scope.Scope> =>
   Effect.gen(function*() {
-    const pages = new Set<http.ServerResponse>()
     const respond = async (request: http.IncomingMessage, response: http.ServerResponse) => {
-      const route = `${request.method} ${request.url}`
       if (!isLocal(request.headers.host)) return response.writeHead(421, headers).end()
-      if (route === "GET /changes") {
-        response.writeHead(200, { ...headers, "content-type": "text/event-stream" })
-        write(response, snapshot())
-        pages.add(response)
-        response.once("close", () => pages.delete(response))
-        return
-      }
+      const { pathname, searchParams: query } = new URL(request.url ?? "", "http://127.0.0.1")
       const { authorization } = request.headers
       const { body, status, type } = await Effect.runPromise(
-        handle({ route, authorization, body: await bodyOf(request) })
+        handle({ route: `${request.method} ${pathname}`, query, authorization, body: await bodyOf(request) })
       )
       response.writeHead(status, { ...headers, "content-type": `${type}; charset=utf-8` }).end(body)
     }
@@ -101,9 +80,6 @@ export const serve = ({ handle, snapshot, port }: Options): Effect.Effect<Server
           server.closeAllConnections()
         })
     )
-    return {
-      // SAFETY: the server listens on a port.
-      port: (server.address() as AddressInfo).port,
-      broadcast: (message) => Effect.sync(() => pages.forEach((page) => write(page, message)))
-    }
+    // SAFETY: the server listens on a port.
+    return (server.address() as AddressInfo).port
   })

@@ -79,11 +79,13 @@ interface Options {
 }
 
 /** Provides the service that the flags describe. */
-export const connected = ({ commandTimeout = Duration.seconds(3), ttl = Duration.seconds(1) }: Options = {}) =>
+export const connected = ({ commandTimeout = Duration.seconds(3), ttl: given }: Options = {}) =>
   Layer.unwrap(Effect.map(dlock, ({ graceAfterRestart, lockDelay, prefix, replicas, url }) => {
     // The library logs this too, but the command line has turned its log off.
     const warning = prefixWarning(prefix)
     if (warning !== undefined) warn(warning)
+    // Until the programs have noted their grace on a restarted server, a release goes by that of the default `ttl`.
+    const ttl = given ?? Duration.seconds(graceAfterRestart === undefined ? 10 : 1)
     return Dlock.layerOptions({
       commandTimeout,
       lockDelay,

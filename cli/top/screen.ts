@@ -85,7 +85,7 @@ const truncate = (line: string, columns: number): string => {
 
 const summary = ({ filter, isTyping, problem, rows, sort }: Screen): string => {
   const held = rows.filter(({ holders }) => holders > 0).length
-  const delayed = rows.filter(({ expired }) => expired.length > 0).length
+  const delayed = rows.filter(({ expired }) => expired > 0).length
   const keys = delayed === 0 ? `${held} held` : `${held} held, ${delayed} in lockDelay`
   const waiting = rows.reduce((sum, row) => sum + row.waiting, 0)
   const filtered = isTyping || filter !== "" ? `filter: ${filter}${isTyping ? "_" : ""}` : "/ filters"

@@ -1,54 +1,53 @@
-/** The page of `dlock board`. It shows what the board sends, and sends nothing until a button is pressed. */
-import type { Change, KeyState, ReleaseRequest } from "../messages.js"
-import { isHeld, lastLoss, Row, setText } from "./row.js"
-
-const byId = <E extends HTMLElement>(id: string, type: new() => E): E => {
-  const found = document.getElementById(id)
-  if (!(found instanceof type)) throw new Error(`There is no ${id}`)
-  return found
-}
+/** The page of `dlock board`. It shows what the board has read, and its times move on only with a new reading. */
+import type { Answer, KeyState } from "../messages.js"
+import { ask } from "./board.js"
+import { confirmRelease } from "./dialog.js"
+import { byId, setText } from "./dom.js"
+import { isHeld, lastEnd, Row } from "./row.js"
 
 const filter = byId("filter", HTMLInputElement)
 const sort = byId("sort", HTMLSelectElement)
 const body = byId("rows", HTMLTableSectionElement)
-const more = byId("more", HTMLElement)
+const footer = byId("footer", HTMLElement)
 const summary = byId("summary", HTMLElement)
 const problem = byId("problem", HTMLElement)
 
 /** More rows would make the browser slow. */
 const maxRows = 1000
 
-/** Taken from the part of the address after `#`, which browsers do not send. */
-const token = location.hash.slice(1)
+const pauseMillis = 200
+
+/** Data that is older is marked as that, whatever the cause. */
+const staleMillis = 3000
 
 const rows = new Map<string, Row>()
 const origin = Date.now()
-/** How far the clock of the board is ahead of this one. */
-let clockOffset = 0
-const now = () => Date.now() + clockOffset
+let latest = { readAt: 0, ifEmpty: "", receivedAt: performance.now() }
 
 const heldSince = ({ holdings }: KeyState): number => holdings.find(isHeld)?.from ?? Infinity
+
+const lostAt = (state: KeyState): number => lastEnd(state, "lost")?.until ?? 0
 
 const orders: Readonly<Record<string, (one: KeyState, other: KeyState) => number>> = {
   waiting: (one, other) => other.waiting - one.waiting,
   held: (one, other) => heldSince(one) - heldSince(other),
-  lost: (one, other) => (lastLoss(other)?.until ?? 0) - (lastLoss(one)?.until ?? 0),
-  key: () => 0
+  lost: (one, other) => lostAt(other) - lostAt(one)
 }
 
-const matches = ({ holdings, key, kind }: KeyState, query: string): boolean =>
-  `${kind} ${key} ${holdings.filter(isHeld).map(({ metadata }) => metadata).join(" ")}`.toLowerCase().includes(query)
+const compare = (one: string, other: string): number => Number(one > other) - Number(one < other)
+
+const chosenRows = (): ReadonlyArray<Row> => {
+  const query = filter.value.trim().toLowerCase()
+  return [...rows.values()].filter((row) => query === "" || row.textAt(latest.readAt).toLowerCase().includes(query))
+    .sort(({ state: one }, { state: other }) =>
+      orders[sort.value]?.(one, other) || compare(one.key, other.key) || compare(one.kind, other.kind)
+    )
+}
 
 /** Moves as few rows as possible, so that the focus and the selection stay. */
-const arrange = (): void => {
-  const order = orders[sort.value]
-  const query = filter.value.toLowerCase()
-  const shown = [...rows.values()].filter(({ state }) => matches(state, query)).sort((
-    { state: one },
-    { state: other }
-  ) => order?.(one, other) || (one.id < other.id ? -1 : 1))
+const placeInOrder = (shown: ReadonlyArray<Row>): void => {
   let next = body.firstElementChild
-  for (const { element } of shown.slice(0, maxRows)) {
+  for (const { element } of shown) {
     if (element === next) next = next.nextElementSibling
     else body.insertBefore(element, next)
   }
@@ -57,20 +56,24 @@ const arrange = (): void => {
     next = next.nextElementSibling
     rest.remove()
   }
-  more.hidden = shown.length <= maxRows
-  setText(more, `And ${shown.length - maxRows} more. Filter to see them.`)
+}
+
+/** No row moves while the operator aims at one. */
+const arrange = (isAiming = false): void => {
+  const chosen = chosenRows()
+  const shown = chosen.slice(0, maxRows)
+  if (!isAiming) placeInOrder(shown)
+  else for (const { element } of shown) if (!element.isConnected && body.rows.length < maxRows) body.append(element)
+  const ifNone = rows.size === 0 ? latest.ifEmpty : "No key matches the filter."
+  const more = chosen.length - shown.length
+  setText(footer, chosen.length === 0 ? ifNone : more > 0 ? `And ${more} more. Filter to see them.` : "")
 }
 
 const summarize = (): void => {
-  const states = [...rows.values()].map(({ state }) => state)
-  const count = (of: (state: KeyState) => number) => states.reduce((sum, state) => sum + of(state), 0)
-  const lost = count(({ holdings }) => holdings.filter(({ isLost }) => isLost).length)
-  setText(
-    summary,
-    `${count((state) => Number(state.holdings.some(isHeld)))} held, ${
-      count(({ waiting }) => waiting)
-    } waiting, ${lost} lost`
-  )
+  const count = (of: (state: KeyState) => number) => [...rows.values()].reduce((sum, { state }) => sum + of(state), 0)
+  const held = count(({ holdings }) => Number(holdings.some(isHeld)))
+  const lost = count(({ holdings }) => holdings.filter(({ end }) => end?.how === "lost").length)
+  setText(summary, `${held} held, ${count(({ waiting }) => waiting)} waiting, ${lost} lost`)
 }
 
 /** Only the visible rows are animated, because a thousand would overload the browser. */
@@ -85,19 +88,15 @@ const observer = new IntersectionObserver((entries) => {
 })
 
 const tick = (): void => {
-  const time = now()
-  for (const row of rows.values()) if (visible.has(row.element)) row.tick(time)
+  for (const row of rows.values()) if (visible.has(row.element)) row.tick(latest.readAt)
 }
 
-const showProblem = (message: string | undefined): void => {
-  problem.hidden = message === undefined
-  setText(problem, message ?? "")
-  document.body.classList.toggle("stale", message !== undefined)
-}
-
-const add = (state: KeyState): void => {
-  const row = new Row(state, origin, token === "" ? undefined : () => confirm(state))
+const show = (state: KeyState): void => {
+  const known = rows.get(state.id)
+  if (known !== undefined) return known.show(state)
+  const row = new Row(state, origin, confirmRelease)
   rows.set(state.id, row)
+  row.tick(latest.readAt)
   observer.observe(row.element)
 }
 
@@ -107,61 +106,42 @@ const remove = (id: string): void => {
   if (element === undefined) return
   observer.unobserve(element)
   visible.delete(element)
+  // It keeps its place while the operator aims at another row.
+  element.style.visibility = "hidden"
 }
 
-const applyChange = (change: Change): void => {
-  clockOffset = change.now - Date.now()
-  for (const state of change.states) {
-    const row = rows.get(state.id)
-    if (row === undefined) add(state)
-    else row.show(state)
-  }
-  for (const id of change.gone) remove(id)
-  showProblem(change.problem)
+const apply = ({ gone, ifEmpty, mayRelease, readAt, states }: Answer): void => {
+  document.body.classList.toggle("releases", mayRelease)
+  if (readAt === latest.readAt) return
+  latest = { readAt, ifEmpty, receivedAt: performance.now() }
+  const sent = new Set(states.map(({ id }) => id))
+  for (const id of gone ?? [...rows.keys()].filter((id) => !sent.has(id))) remove(id)
+  states.forEach(show)
   summarize()
-  arrange()
+  arrange(body.matches(":hover"))
   tick()
 }
 
-// --------------------------------------------------------------------------------------------------------- releasing
-
-const dialog = byId("confirm", HTMLDialogElement)
-const outcome = byId("outcome", HTMLElement)
-let chosen: KeyState | undefined
-
-const confirm = (state: KeyState): void => {
-  chosen = state
-  setText(byId("which", HTMLElement), state.key)
-  setText(outcome, "")
-  dialog.showModal()
+const showProblem = (cause: string | undefined): void => {
+  const isStale = cause !== undefined || performance.now() - latest.receivedAt > staleMillis
+  const age = latest.readAt === 0 ? "No data." : `Data from ${new Date(latest.readAt).toTimeString().slice(0, 8)}.`
+  problem.hidden = !isStale
+  setText(problem, isStale ? `${age} ${cause ?? "The board is waiting for Redis."}` : "")
+  document.body.classList.toggle("stale", isStale)
 }
 
-const release = async (force: boolean): Promise<void> => {
-  if (chosen === undefined || chosen.kind === "flight") return
-  const request: ReleaseRequest = { key: chosen.key, kind: chosen.kind, force }
-  const response = await fetch("/release", {
-    method: "POST",
-    headers: { authorization: `Bearer ${token}` },
-    body: JSON.stringify(request)
-  })
-  const answer = await response.text()
-  const verb = force ? "Taken from" : "Asked"
-  setText(outcome, response.ok ? `${verb} ${answer === "1" ? "1 holder" : `${answer} holders`}.` : answer)
+/** It polls, because a browser has six connections to the board, and six tabs with a stream would leave none to act. */
+const refresh = async (): Promise<void> => {
+  try {
+    const answer: Answer = await (await ask(`/changes?since=${latest.readAt}`, staleMillis)).json()
+    apply(answer)
+    showProblem(answer.problem)
+  } catch {
+    showProblem("The board is not responding. Is dlock board still running?")
+  }
+  setTimeout(refresh, pauseMillis)
 }
 
-for (const [id, force] of [["ask", false], ["force", true]] as const) {
-  byId(id, HTMLButtonElement).addEventListener("click", () => {
-    release(force).catch(() => setText(outcome, "The board is not responding."))
-  })
-}
-
-// --------------------------------------------------------------------------------------------------------- listening
-
-const changes = new EventSource("/changes")
-// The first message of a new connection contains everything.
-changes.onopen = () => [...rows.keys()].forEach(remove)
-changes.onmessage = ({ data }) => applyChange(JSON.parse(data))
-changes.onerror = () => showProblem("The board is not responding. Is dlock board still running?")
-filter.addEventListener("input", arrange)
-sort.addEventListener("change", arrange)
-setInterval(tick, 250)
+filter.addEventListener("input", () => arrange())
+sort.addEventListener("change", () => arrange())
+void refresh()

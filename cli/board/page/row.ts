@@ -1,122 +1,101 @@
-/** One key as a row of the table. */
-import type { Holding, KeyState } from "../messages.js"
+/** One key as a row of the table. Each cell has two lines, so that no change of a row moves those below it. */
+import type { Holding, KeyState, Span } from "../messages.js"
+import { element, setText } from "./dom.js"
 
 /** The time that the timeline shows. */
 const windowMillis = 60_000
 
-const element = <K extends keyof HTMLElementTagNameMap>(name: K, className = ""): HTMLElementTagNameMap[K] =>
-  Object.assign(document.createElement(name), { className })
-
-export const setText = (node: Element, text: string): void => {
-  if (node.textContent !== text) node.textContent = text
-}
-
-export const formatMillis = (millis: number): string => {
+const formatMillis = (millis: number): string => {
   const seconds = Math.max(0, millis) / 1000
   if (seconds < 9.95) return `${seconds.toFixed(1)} s`
   if (seconds < 120) return `${Math.round(seconds)} s`
   return seconds < 7200 ? `${Math.round(seconds / 60)} min` : `${Math.round(seconds / 3600)} h`
 }
 
-const median = (numbers: ReadonlyArray<number>): number | undefined =>
-  [...numbers].sort((one, other) => one - other)[Math.floor(numbers.length / 2)]
+export const isHeld = ({ end }: Holding): boolean => end === undefined
 
-const describeMedian = (numbers: ReadonlyArray<number>): string => {
-  const millis = median(numbers)
-  return millis === undefined ? "" : `usually ${formatMillis(millis)}`
+export const lastEnd = ({ holdings }: KeyState, ...ways: ReadonlyArray<string>): Holding | undefined =>
+  holdings.findLast(({ end }) => end !== undefined && ways.includes(end.how))
+
+const describeEnd = ({ end, name, until = 0 }: Holding, now: number): string =>
+  end?.how === "lost"
+    ? `lost ${formatMillis(now - until)} ago by ${name}`
+    : `end unknown, last seen ${formatMillis(now - until)} ago: ${name}`
+
+/** A narrow column cuts its text. */
+const setLine = (line: HTMLElement, text: string, title = text): void => {
+  setText(line, text)
+  if (line.title !== title) line.title = title
 }
-
-const nameOf = ({ fencingToken, metadata }: Holding): string =>
-  metadata || (fencingToken === undefined ? "a process" : `fencing token ${fencingToken}`)
-
-export const isHeld = ({ until }: Holding): boolean => until === undefined
-
-/** The last holder that lost the key. */
-export const lastLoss = ({ holdings }: KeyState): Holding | undefined => holdings.findLast(({ isLost }) => isLost)
 
 export class Row {
   readonly element = element("tr")
-  private readonly usage = element("span")
+  private readonly key = element("div", "key")
+  private readonly kind = element("span")
+  private readonly button = element("button")
   private readonly holder = element("div")
-  private readonly loss = element("small", "lost")
+  private readonly notes = element("small", "waits")
   private readonly heldFor = element("div")
-  private readonly medianHold = element("small")
   private readonly waiting = element("div")
-  private readonly medianWait = element("small")
+  private readonly queuedFor = element("small")
   private readonly strip = element("div", "strip")
+  private readonly end = element("small", "lost")
 
   /** All strips start at `origin`. */
-  constructor(public state: KeyState, private readonly origin: number, release: (() => void) | undefined) {
-    const [key, kind, timeline] = [element("div", "key"), element("small"), element("div", "timeline")]
-    key.textContent = state.key
-    kind.append(state.kind === "readWriteLock" ? "read-write lock" : state.kind, this.usage)
+  constructor(public state: KeyState, private readonly origin: number, release: (state: KeyState) => void) {
+    const [belowKey, timeline] = [element("small"), element("div", "timeline")]
+    setText(this.key, state.keyText)
+    setText(this.button, "Release…")
+    this.button.addEventListener("click", () => release(this.state))
+    belowKey.append(this.button, this.kind)
     timeline.append(this.strip)
-    const cells = [[key, kind], [this.holder, this.loss], [this.heldFor, this.medianHold], [
-      this.waiting,
-      this.medianWait
-    ]]
-    if (release !== undefined && state.kind !== "flight") {
-      const button = element("button")
-      button.textContent = "Release…"
-      button.addEventListener("click", release)
-      kind.append(" ", button)
-    }
-    for (const content of [...cells, [timeline]]) {
-      const cell = element("td")
-      cell.append(...content)
-      this.element.append(cell)
-    }
+    const holder = [this.holder, this.notes]
+    const cells = [[this.key, belowKey], holder, [this.heldFor], [this.waiting, this.queuedFor], [timeline, this.end]]
+    for (const content of cells) this.element.insertCell().append(...content)
     this.show(state)
   }
 
   show(state: KeyState): void {
     this.state = state
-    const holders = state.holdings.filter(isHeld)
-    const past = state.holdings.filter((holding) => !isHeld(holding) && !holding.isLost)
-    const [first, ...others] = holders
-    this.element.classList.toggle("free", first === undefined)
-    setText(
-      this.holder,
-      first === undefined ? "free" : `${nameOf(first)}${others.length > 0 ? ` and ${others.length} more` : ""}`
+    const { holdings, kind, notes, occupants, queues, usage, waiting } = state
+    const [first, ...others] = holdings.filter(isHeld)
+    const isFree = first === undefined && notes === "" && waiting === 0
+    this.element.classList.toggle("free", isFree)
+    this.button.disabled = occupants.length === 0
+    setText(this.kind, [kind === "readWriteLock" ? "read-write lock" : kind, ...usage ? [usage] : []].join(", "))
+    const more = others.length > 0 ? ` and ${others.length} more` : ""
+    const holder = first === undefined ? isFree ? "free" : "nobody" : first.name + more
+    setLine(this.holder, holder, occupants.map(({ label }) => label).join("\n"))
+    setLine(this.notes, notes)
+    setText(this.waiting, waiting === 0 ? "–" : String(waiting))
+    this.waiting.classList.toggle("waits", waiting > 0)
+    this.strip.replaceChildren(
+      ...holdings.map((holding) => this.bar(`bar ${holding.end?.how ?? ""}`, holding, holding.name)),
+      ...queues.map((queue) => this.bar("queue", queue))
     )
-    setText(this.usage, state.usage === undefined ? "" : `, ${state.usage}`)
-    this.holder.title = holders.map(nameOf).join("\n")
-    setText(this.medianHold, describeMedian(past.map(({ from, until = from }) => until - from)))
-    setText(
-      this.medianWait,
-      describeMedian(state.holdings.filter(({ waited }) => waited > 0).map(({ waited }) => waited))
-    )
-    this.waiting.classList.toggle("waits", state.waiting > 0)
-    this.strip.replaceChildren(...state.holdings.flatMap((holding) => this.barsOf(holding)))
-    if (state.waitingSince !== undefined) this.strip.append(this.bar("queue", state.waitingSince))
   }
 
-  /** Moves the strip as time passes, so that its right edge shows the current time. */
+  /** Moves the strip, so that its right edge shows the time of the latest reading. */
   tick(now: number): void {
     this.strip.style.transform = `translateX(${100 * (1 - (now - this.origin) / windowMillis)}%)`
-    const { holdings, waiting, waitingSince = now } = this.state
-    const first = holdings.find(isHeld)
+    const { holdings, queues, waiting } = this.state
+    const [first, queue, ended] = [holdings.find(isHeld), queues.at(-1), lastEnd(this.state, "lost", "unknown")]
     setText(this.heldFor, first === undefined ? "–" : formatMillis(now - first.from))
-    setText(this.waiting, waiting === 0 ? "–" : `${waiting}, for ${formatMillis(now - waitingSince)}`)
-    const loss = lastLoss(this.state)
-    setText(
-      this.loss,
-      loss === undefined ? "" : `lost ${formatMillis(now - (loss.until ?? now))} ago by ${nameOf(loss)}`
-    )
+    setLine(this.queuedFor, waiting > 0 && queue ? `queue seen for ${formatMillis(now - queue.from)}` : "")
+    setLine(this.end, ended === undefined ? "" : describeEnd(ended, now))
   }
 
-  private barsOf(holding: Holding): ReadonlyArray<HTMLElement> {
-    const { from, isLost, until, waited } = holding
-    const bar = this.bar(isLost ? "bar lost" : "bar", from, until)
-    bar.title = `${nameOf(holding)}${until === undefined ? "" : `, ${formatMillis(until - from)}`}, waited ${
-      formatMillis(waited)
-    }`
-    return waited > 0 ? [this.bar("queue", from - waited, from), bar] : [bar]
+  /** All that the row shows, for the filter. */
+  textAt(now: number): string {
+    this.tick(now)
+    const { end, heldFor, holder, key, kind, notes, queuedFor, waiting } = this
+    const lines = [key, kind, holder, notes, heldFor, waiting, queuedFor, end].map(({ textContent }) => textContent)
+    return [...lines, holder.title, this.state.key].join("\n")
   }
 
-  /** A current hold ends beyond the right edge. */
-  private bar(className: string, from: number, until = from + 1000 * windowMillis): HTMLElement {
-    const bar = element("div", className)
+  /** What still lasts ends beyond the right edge. */
+  private bar(className: string, { from, until = from + 1000 * windowMillis }: Span, title = ""): HTMLElement {
+    const bar = Object.assign(element("div", className), { title })
     bar.style.left = `${100 * (from - this.origin) / windowMillis}%`
     bar.style.width = `${100 * (until - from) / windowMillis}%`
     return bar

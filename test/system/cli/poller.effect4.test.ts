@@ -17,7 +17,11 @@ const pollFor = (poller: Poller, millis: number) =>
     }
   })
 
-const holdingsOf = (poller: Poller) => poller.snapshot().states.flatMap(({ holdings }) => holdings)
+const makePoller = () => new Poller({}, Effect.succeed("empty"))
+
+const holdingsOf = (poller: Poller) => poller.changeSince().states.flatMap(({ holdings }) => holdings)
+
+const endsOf = (poller: Poller) => holdingsOf(poller).map(({ end }) => end?.how)
 
 const hold = (options: Lock.Options) =>
   Effect.gen(function*() {
@@ -27,54 +31,50 @@ const hold = (options: Lock.Options) =>
   })
 
 describe("a board", () => {
-  it.effect("The board shows who held a key, for how long, and how long they waited", () =>
+  it.effect("The board shows who held a key, for how long, and when it had a queue", () =>
     Effect.gen(function*() {
-      const poller = new Poller({})
+      const poller = makePoller()
       const releaseFirst = yield* hold({ metadata: "first" })
       yield* pollFor(poller, 600)
       const releaseSecond = yield* hold({ metadata: "second" })
       yield* pollFor(poller, 3000)
-      assert.deepInclude(poller.snapshot().states[0], { kind: "lock", key: "k", waiting: 1, waitingSince: 900 })
+      assert.deepInclude(poller.changeSince().states[0], { key: "k", waiting: 1, queues: [{ from: 900 }] })
       yield* releaseFirst
       yield* pollFor(poller, 900)
-      const [first, second] = holdingsOf(poller)
-      assert.deepInclude(first, { metadata: "first", from: 0, until: 3900, waited: 0 })
-      assert.deepInclude(second, { metadata: "second", from: 3600, waited: 2700 })
       yield* releaseSecond
       yield* pollFor(poller, 300)
-      assert.deepStrictEqual(holdingsOf(poller).map(({ isLost, until }) => [isLost, until]), [
-        [undefined, 3900],
-        [undefined, 4800]
+      assert.deepStrictEqual(holdingsOf(poller).map(({ end, from, name, until }) => [name, from, until, end?.how]), [
+        ["first", 0, 3900, "released"],
+        ["second", 3600, 4800, "released"]
       ])
+      assert.deepStrictEqual(poller.changeSince().states[0]?.queues, [{ from: 900, until: 3900 }])
       yield* pollFor(poller, 61_000)
-      assert.deepStrictEqual(poller.snapshot().states, [])
+      assert.deepStrictEqual(poller.changeSince().states, [])
     }).pipe(Effect.provide(Dlock.layerMemory)))
 
   it.effect("The board distinguishes an expired lease from a released one, unless it has not polled for a while", () =>
     Effect.gen(function*() {
       for (const gap of [0, 2000, 20_000]) {
-        const poller = new Poller({})
+        const poller = makePoller()
         yield* hold({ ttl: "5 seconds", renew: false })
         yield* pollFor(poller, 300)
         yield* TestClock.adjust(gap)
         yield* pollFor(poller, 6000)
-        assert.deepStrictEqual(holdingsOf(poller).map(({ isLost }) => isLost), [gap < 2500 ? true : undefined])
+        assert.deepStrictEqual(endsOf(poller), [gap < 2500 ? "lost" : "unknown"])
       }
     }).pipe(Effect.provide(Dlock.layerMemory)))
 
   it.effect("The board does not report a key as lost when it was only reserved by `hold`", () =>
     Effect.gen(function*() {
-      const poller = new Poller({})
+      const poller = makePoller()
       yield* Effect.forkChild(Dlock.singleton("k", Effect.sleep("1 second"), { hold: "20 seconds" }))
       yield* pollFor(poller, 22_000)
-      assert.deepStrictEqual(holdingsOf(poller).map(({ isLost, until }) => [isLost, until !== undefined]), [
-        [undefined, true]
-      ])
+      assert.deepStrictEqual(holdingsOf(poller).map(({ end, until }) => [end?.how, until]), [["released", 1200]])
     }).pipe(Effect.provide(Dlock.layerMemory)))
 
   it.effect("The board records each of several consecutive flights", () =>
     Effect.gen(function*() {
-      const poller = new Poller({})
+      const poller = makePoller()
       for (let i = 0; i < 3; i++) {
         yield* Effect.forkChild(Dlock.fanout("f", Effect.sleep("400 millis")))
         yield* pollFor(poller, 600)
@@ -84,16 +84,18 @@ describe("a board", () => {
 
   it.effect("The board reports only what has changed since the last poll", () =>
     Effect.gen(function*() {
-      const poller = new Poller({})
+      const poller = makePoller()
       const release = yield* hold({})
       yield* pollFor(poller, 300)
-      yield* TestClock.adjust(300)
-      assert.deepInclude(yield* poller.poll, { states: [], gone: [] })
+      const change = Effect.suspend(() => {
+        const { readAt } = poller.changeSince()
+        return Effect.map(pollFor(poller, 300), () => poller.changeSince(readAt))
+      })
+      assert.deepInclude(yield* change, { states: [], gone: [] })
       yield* release
-      yield* TestClock.adjust(300)
-      assert.strictEqual((yield* poller.poll).states.length, 1)
+      assert.strictEqual((yield* change).states.length, 1)
+      assert.deepInclude(poller.changeSince(-1), { states: poller.changeSince().states, gone: undefined })
       yield* pollFor(poller, 59_700)
-      yield* TestClock.adjust(300)
-      assert.deepInclude(yield* poller.poll, { states: [], gone: ["lock k"] })
+      assert.deepInclude(yield* change, { states: [], gone: ["lock k"], ifEmpty: "empty" })
     }).pipe(Effect.provide(Dlock.layerMemory)))
 })

@@ -87,3 +87,10 @@ export const stubbornWriter = ({ file }: Journal): ReadonlyArray<string> => [
   `trap "" TERM; while :; do echo "$DLOCK_FENCING_TOKEN" >> "$0"; sleep 0.005; done`,
   file
 ]
+
+/** The rules of the read-only user in docs/cli.md. */
+export const viewerRules = (password: string): ReadonlyArray<string> => {
+  const document = fs.readFileSync(new URL("../../../docs/cli.md", import.meta.url), "utf8")
+  const [, , , ...rules] = /^ACL SETUSER viewer .*?(?=^```)/ms.exec(document)![0].trim().split(/\s+/)
+  return rules.map((rule) => rule.replace(/^>.*/, `>${password}`))
+}

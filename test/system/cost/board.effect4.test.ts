@@ -24,7 +24,7 @@ describe("dlock board", () => {
     const delays: Array<number> = []
     for (const next of ["second", "third", "fourth"]) {
       const held = hold("a/key", next)
-      await firstRowHas("1, for")
+      await firstRowHas("queue seen")
       await releaseKey()
       const releasedAt = Date.now()
       await firstRowHas(next)
@@ -35,7 +35,6 @@ describe("dlock board", () => {
     assert.isBelow(Math.min(...delays), 1000)
     await page.getByLabel("Filter").fill("a/key")
     assert.strictEqual(await page.locator("tbody tr").count(), 1)
-    await page.close()
     await Promise.all([...releases, releaseKey].map((release) => release()))
   })
 })

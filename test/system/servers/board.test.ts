@@ -1,14 +1,21 @@
 /** `dlock board` in a real browser. */
 import { assert, describe, it } from "@effect/vitest"
-import { Dlock } from "effect-dlock"
+import type { Lock } from "effect-dlock"
+import { Dlock, DlockPromise } from "effect-dlock"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Scope from "effect/Scope"
 import { Redis } from "ioredis"
 import * as http from "node:http"
+import type { Page } from "playwright-core"
+import { onTestFinished } from "vitest"
+import { freePort, startRedis } from "../../support/redisServer.js"
+import { waitFor } from "../../support/until.js"
+import { runCli, startCli, viewerRules } from "../cli/support.js"
 import { boardFixture } from "./boardFixture.js"
+import { addressesOf, clustered } from "./topologies.js"
 
-const { hold, locks, open, server, startBoard } = await boardFixture()
+const { hold, locks, open, run, server, startBoard, startBoardAt } = await boardFixture()
 
 /** Sends a raw HTTP request, which can set any Host header. */
 const ask = (url: string, options: http.RequestOptions, body = "") =>
@@ -33,42 +40,18 @@ describe("dlock board", () => {
     await page.getByRole("row", { name: "encoders" }).getByText("1 of 4").waitFor()
     await take(2)
     await page.getByRole("row", { name: "encoders" }).getByText("3 of 4").waitFor()
-    await page.close()
     await Effect.runPromise(Scope.close(scope, Exit.void))
-  })
-
-  it("The board keeps working after a restart of Redis", async () => {
-    await hold("before", "")
-    const { url } = await startBoard()
-    const page = await open(url)
-    await server.kill()
-    await page.getByRole("alert").getByText("cannot connect").waitFor()
-    await server.restart()
-    await page.getByRole("alert").waitFor({ state: "hidden" })
-    const release = await hold("after", "somebody")
-    await page.getByRole("row", { name: "after" }).getByText("somebody").waitFor()
-    await release()
-    await page.close()
-  })
-
-  it("The board asks a holder to stop after a confirmation, if its url has the token", async () => {
-    const holder = locks.runPromise(Effect.flip(Dlock.withLock(Effect.never, "released")))
-    await locks.runPromise(Effect.repeat(Dlock.inspect("released"), { until: ({ used }) => used === 1 }))
-    const { url } = await startBoard("--release")
-    const page = await open(url)
-    await page.getByRole("row", { name: "released" }).getByRole("button").click()
-    await page.getByRole("button", { name: "Ask it to stop" }).click()
-    await page.getByText("Asked 1 holder.").waitFor()
-    assert.strictEqual((await holder)._tag, "LockLostError")
-    await page.close()
   })
 
   it("The board refuses a release without the token, and other sites cannot read it", async () => {
     const release = await hold("kept", "")
     const [looking, releasing] = [await startBoard(), await startBoard("--release")]
-    const page = await open(looking.url)
-    assert.strictEqual(await page.getByRole("row", { name: "kept" }).getByRole("button").count(), 0)
-    const request = JSON.stringify({ key: "kept", kind: "lock", force: true })
+    // The address has the token of the other board.
+    const page = await open(looking.url + new URL(releasing.url).hash)
+    await page.getByRole("row", { name: "kept" }).waitFor()
+    assert.strictEqual(await page.getByRole("button").count(), 0)
+    const fencingTokens = (await locks.runPromise(Dlock.inspect("kept"))).holders.map((one) => one.fencingToken)
+    const request = JSON.stringify({ key: "kept", kind: "lock", fencingTokens, force: true })
     for (const { url } of [looking, releasing]) {
       for (const authorization of ["", "Bearer ", "Bearer undefined"]) {
         const post = { method: "POST", headers: { authorization } }
@@ -81,7 +64,6 @@ describe("dlock board", () => {
     }
     assert.strictEqual((await locks.runPromise(Dlock.inspect("kept"))).used, 1)
     await release()
-    await page.close()
   })
 
   it("The board never sends the token of a lock", async () => {
@@ -93,11 +75,254 @@ describe("dlock board", () => {
     const tokens = stored.match(/[0-9a-f]{8}-[0-9a-f-]{27}/g)!
     assert.isNotEmpty(tokens)
     const { url } = await startBoard()
-    const response = await fetch(new URL("/changes", url))
-    const first = await response.body!.getReader().read()
-    const told = new TextDecoder().decode(first.value)
+    const told = await (await fetch(new URL("/changes", url))).text()
     assert.include(told, "\"told\"")
     for (const token of tokens) assert.notInclude(told, token)
     await release()
+  })
+})
+
+const rowOf = (page: Page, key: string) => page.locator("tbody tr").filter({ hasText: key })
+
+const keysOf = (page: Page) => page.locator(".key").allTextContents()
+
+const shows = (page: Page, key: string, text: string | RegExp) => rowOf(page, key).getByText(text).waitFor()
+
+const press = (page: Page, name: string) => page.getByRole("button", { name, exact: true }).click()
+
+const says = (page: Page, text: string) => page.getByRole("status").getByText(text).waitFor()
+
+const openDialog = (page: Page, key: string) => rowOf(page, key).getByRole("button").click()
+
+const namesOf = async (key: string, kind?: "semaphore") =>
+  (await locks.runPromise(Dlock.inspect(key, kind))).holders.map(({ metadata }) => metadata)
+
+const job = (key: string, metadata: string, options?: Lock.Options) =>
+  run(Dlock.withLock(Effect.never, key, { metadata, ...options }))
+
+const permit = (key: string, options: Lock.Options, work: Effect.Effect<void> = Effect.never) =>
+  Effect.flatMap(Dlock.semaphore(key, { permits: 4, ...options }), (semaphore) => semaphore.withPermits(1)(work))
+
+/** A board with buttons, and a page that shows the holder of its only key. */
+const boardWith = async (key: string, metadata: string, ...flags: ReadonlyArray<string>) => {
+  const holder = job(key, metadata)
+  const board = await startBoard(key, "--release", ...flags)
+  const page = await open(board.url)
+  await shows(page, key, metadata)
+  return { ...board, holder, page }
+}
+
+describe("a release on the board", () => {
+  it("Once the holder that it names has gone, neither Force nor a second Ask stops the next job", async () => {
+    const { holder, page } = await boardWith("stuck", "first")
+    job("stuck", "next")
+    await openDialog(page, "stuck")
+    await page.getByRole("radio", { name: /^first, fencing token \d+$/, checked: true }).waitFor()
+    await page.getByRole("button", { name: "Ask to stop" }).dblclick()
+    await says(page, "Asked 1 holder to stop.")
+    await Promise.all([holder.ended, shows(page, "stuck", "next")])
+    for (const button of ["Force", "Ask to stop"]) {
+      await press(page, button).then(() => says(page, "Nothing was changed"))
+    }
+    assert.deepStrictEqual(await namesOf("stuck"), ["next"])
+  })
+
+  it("Of several holders, the operator chooses one, or all", async () => {
+    const [, second] = ["one", "two", "three"].map((metadata) => run(permit("pool", { metadata })))
+    const page = await open((await startBoard("pool", "--release")).url)
+    await shows(page, "pool", "3 of 4").then(() => openDialog(page, "pool"))
+    assert.isTrue(await page.getByRole("button", { name: "Force" }).isDisabled())
+    await page.getByRole("radio", { name: /^two,/ }).check()
+    await press(page, "Ask to stop").then(() => second!.ended)
+    assert.sameMembers(await namesOf("pool", "semaphore"), ["one", "three"])
+    run(permit("pool", { metadata: "later" }))
+    await shows(page, "pool", "3 of 4")
+    await page.getByRole("radio", { name: "all 3 of these" }).check()
+    await press(page, "Force").then(() => says(page, "Took the key from 2 holders. 1 no longer had the key."))
+    await waitFor(async () => (await namesOf("pool", "semaphore")).join() === "later")
+  })
+
+  it("It acts while six more tabs are open", async () => {
+    const { holder, page, url } = await boardWith("tabs", "holder")
+    for (let i = 0; i < 6; i++) await open(url)
+    await page.bringToFront()
+    await openDialog(page, "tabs").then(() => press(page, "Ask to stop"))
+    await Promise.all([holder.ended, says(page, "Asked 1 holder")])
+  })
+
+  it("Enter, pressed twice, opens and closes the dialog", async () => {
+    const { page } = await boardWith("enter", "holder")
+    const posts: Array<string> = []
+    page.on("request", (request) => request.method() === "POST" && posts.push(request.url()))
+    await rowOf(page, "enter").getByRole("button").press("Enter")
+    await page.getByRole("dialog").waitFor()
+    await page.keyboard.press("Enter")
+    await page.getByRole("dialog").waitFor({ state: "hidden" })
+    assert.deepStrictEqual([posts, await namesOf("enter")], [[], ["holder"]])
+  })
+
+  it("No row moves while the operator aims at one", async () => {
+    for (const key of ["aim/b", "aim/c"]) job(key, "holder")
+    const page = await open((await startBoard("aim/", "--release")).url)
+    await shows(page, "aim/b", "holder").then(() => rowOf(page, "aim/c").getByRole("button").hover())
+    for (const key of ["aim/a", "aim/c"]) job(key, "another")
+    await Promise.all([shows(page, "aim/c", "queue seen"), shows(page, "aim/a", "another")])
+    await page.mouse.down().then(() => page.mouse.up())
+    await page.getByRole("heading", { name: "Release aim/c?" }).waitFor()
+    await press(page, "Close").then(() => page.mouse.move(0, 0))
+    await waitFor(async () => (await keysOf(page)).join() === "aim/c,aim/a,aim/b")
+  })
+
+  it("It works when the new address of a restarted board is opened in the same tab", async () => {
+    const port = String(await freePort())
+    const { cli, holder, page } = await boardWith("restarted", "holder", "--port", port)
+    cli.kill("SIGTERM")
+    await cli.ended
+    await page.goto((await startBoard("restarted", "--release", "--port", port)).url)
+    await page.getByRole("alert").waitFor({ state: "hidden" })
+    await openDialog(page, "restarted").then(() => press(page, "Ask to stop"))
+    await Promise.all([holder.ended, says(page, "Asked 1 holder")])
+  })
+
+  it("It works on a cluster", async () => {
+    const scope = Effect.runSync(Scope.make())
+    onTestFinished(() => Effect.runPromise(Scope.close(scope, Exit.void)))
+    const url = `redis+cluster://${addressesOf((await Effect.runPromise(Scope.provide(clustered(), scope))).primaries)}`
+    await using cluster = DlockPromise.make({ url })
+    // Each primary has one of these.
+    const handles = await Promise.all([..."abc"].map((tag) => cluster.acquire(`{${tag}}key`)))
+    const page = await open((await startBoardAt(url, "--release")).url)
+    assert.deepStrictEqual(await keysOf(page), ["{a}key", "{b}key", "{c}key"])
+    await openDialog(page, "{b}key").then(() => press(page, "Force"))
+    await shows(page, "{b}key", "free").then(() => waitFor(() => handles[1]!.signal.aborted))
+    assert.deepStrictEqual(handles.map(({ signal }) => signal.aborted), [false, true, false])
+    await Promise.allSettled(handles.map((handle) => handle.release()))
+  })
+
+  it("The read-only user sees the keys, and learns why a release fails", async () => {
+    const admin = new Redis(server.url)
+    await admin.call("ACL", "SETUSER", "viewer", ...viewerRules("secret")).finally(() => admin.disconnect())
+    job("viewed", "holder")
+    const page = await open((await startBoardAt(server.url.replace("//", "//viewer:secret@"), "--release")).url)
+    await openDialog(page, "viewed").then(() => press(page, "Force"))
+    await says(page, "permissions of that user")
+    assert.deepStrictEqual(await namesOf("viewed"), ["holder"])
+  })
+})
+
+describe("what the board shows", () => {
+  it("When one holder of a busy semaphore is killed, it names that process and counts one loss", async () => {
+    for (let i = 0; i < 3; i++) run(Effect.forever(permit("busy", { metadata: "healthy" }, Effect.sleep(150 + 70 * i))))
+    const flags = ["--permits", "4", "--ttl", "4s"]
+    const doomed = startCli(server.url, ["run", "busy", ...flags, "--", "sh", "-c", "echo started; exec sleep 60"])
+    await doomed.printed
+    const page = await open((await startBoard("busy")).url)
+    doomed.kill("SIGKILL")
+    await shows(page, "busy", new RegExp(`^lost .* ago by .* pid ${doomed.pid}$`))
+    await page.getByText(/held, \d+ waiting, 1 lost/).waitFor()
+  })
+
+  /** The texts of a row while the page asks the board several times. */
+  const textsOverTime = async (page: Page, key: string) => {
+    const texts = new Set<string>()
+    for (let i = 0; i < 3; i++) texts.add(await page.waitForRequest(/changes/).then(() => rowOf(page, key).innerText()))
+    return texts
+  }
+
+  it("While its process is suspended, it tells the time of its data", async () => {
+    const { cli, page } = await boardWith("suspended", "holder")
+    cli.kill("SIGSTOP")
+    await page.getByRole("alert").getByText(/^Data from \d\d:\d\d:\d\d\. The board is not responding/).waitFor()
+    const before = await rowOf(page, "suspended").innerText()
+    await page.waitForEvent("requestfailed")
+    assert.strictEqual(await rowOf(page, "suspended").innerText(), before)
+    cli.kill("SIGCONT")
+    await page.getByRole("alert").waitFor({ state: "hidden" })
+  })
+
+  it("In an outage its timers stop. Afterwards the end of a holder is unknown, and a key is in its grace", async () => {
+    const own = await startRedis()
+    onTestFinished(() => own.stop())
+    const quiet = { info: () => {}, warn: () => {}, error: () => {} }
+    const app = DlockPromise.make({ url: own.url, ttl: "30 seconds", metadata: "holder", logger: quiet })
+    const [held, waiter] = [await app.acquire("before"), new AbortController()]
+    const page = await open((await startBoardAt(own.url)).url)
+    await own.kill()
+    await page.getByRole("alert").getByText(/^Data from \d\d:\d\d:\d\d\. .*(cannot connect|connection)/).waitFor()
+    assert.strictEqual((await textsOverTime(page, "before")).size, 1)
+
+    await own.restart()
+    await shows(page, "before", /^end unknown, last seen .* ago: holder$/)
+    await page.getByText("0 held, 0 waiting, 0 lost").waitFor()
+    await waitFor(() => app.health())
+    const waiting = app.acquire("after", { signal: waiter.signal }).catch(() => {})
+    await Promise.all([shows(page, "after", /^grace period ends in \d+s$/), shows(page, "after", "nobody")])
+    assert.match((await runCli(own.url, ["ls"])).stdout, /after {2}grace period ends in \d+s\n/)
+    waiter.abort()
+    await Promise.allSettled([waiting, held.release()]).then(() => app.close())
+  })
+
+  it("A key in its `lockDelay` or under `hold` has the note of `dlock ls`, and can be forced", async () => {
+    run(Effect.andThen(Dlock.lock("shut/delayed", { ttl: 300, renew: false, lockDelay: "1 hour" }), Effect.never))
+    run(Dlock.singleton("shut/reserved", Effect.void, { hold: "1 hour" }))
+    const page = await open((await startBoard("shut/", "--release")).url)
+    const notes = { delayed: "1 expired lease, lockDelay ends in 59m", reserved: "1 reservation (a hold or a ticket)" }
+    for (const [key, note] of Object.entries(notes)) {
+      await Promise.all([shows(page, key, note), shows(page, key, "nobody")])
+      assert.include((await runCli(server.url, ["ls", `shut/${key}`])).stdout, note)
+      await openDialog(page, key).then(() => press(page, "Force"))
+      await says(page, "Took the key from 1 holder.").then(() => press(page, "Close"))
+      assert.isEmpty(await namesOf(`shut/${key}`))
+    }
+  })
+
+  it("It gives the age of the queue, and claims none for a waiter", async () => {
+    const { page } = await boardWith("queued", "holder")
+    const cell = rowOf(page, "queued").getByRole("cell").nth(3)
+    const first = job("queued", "A")
+    await cell.getByText("1", { exact: true }).waitFor()
+    job("queued", "B")
+    await cell.getByText("2", { exact: true }).waitFor().then(first.stop)
+    await waitFor(async () => /^1\s+queue seen for [\d.]+ s$/.test(await cell.innerText()))
+  })
+
+  it("Keys that differ in blanks or invisible characters look different, as in `dlock ls`", async () => {
+    const keys = ["x y", "x  y", "x y ", "x\u00a0y", "x\u200by", "x\u202ey", "x\\u{202e}y", "x\u3164y"]
+    const shown = [
+      "x y",
+      "x \\u{20}y",
+      "x y\\u{20}",
+      "x\\u{a0}y",
+      "x\\u{200b}y",
+      "x\\u{202e}y",
+      "x\\u{5c}u{202e}y",
+      "x\\u{3164}y"
+    ]
+    for (const key of keys) job(key, "by\u202e")
+    await waitFor(async () => (await Promise.all(keys.map((key) => namesOf(key)))).flat().length === keys.length)
+    const page = await open((await startBoard("x")).url)
+    assert.sameMembers(await keysOf(page), shown)
+    assert.strictEqual(await page.getByText("by\\u{202e}").count(), keys.length)
+    const { stdout } = await runCli(server.url, ["ls", "x"])
+    for (const key of shown) assert.include(stdout, `  ${key}  (by\\u{202e})`)
+  })
+
+  it("It sorts by key, names a writer, finds each text, and says if a filter or the board is empty", async () => {
+    const writing = Effect.flatMap(Dlock.readWriteLock("sorted/a"), (lock) => lock.withWrite(Effect.never))
+    for (const work of [writing, permit("sorted/b", { metadata: "encoder" })]) run(work)
+    for (const name of ["holder", "waiter"]) job("sorted/c", name)
+    const page = await open((await startBoard("sorted/")).url)
+    await waitFor(async () => (await keysOf(page)).join() === "sorted/c,sorted/a,sorted/b")
+    await page.getByLabel("Sort by").selectOption("key")
+    assert.deepStrictEqual(await keysOf(page), ["sorted/a", "sorted/b", "sorted/c"])
+    const found = { "read-write lock": "a", "1 writer": "a", "1 of 4": "b", "Encoder": "b", "queue seen": "c" }
+    for (const [text, key] of Object.entries(found)) {
+      await page.getByLabel("Filter").fill(text)
+      assert.deepStrictEqual(await keysOf(page), [`sorted/${key}`])
+    }
+    await page.getByLabel("Filter").fill("no such text")
+    await page.getByText("No key matches the filter.").waitFor()
+    const empty = await open((await startBoard("--prefix", "wrong")).url)
+    await empty.getByText(/^Found nothing .*"wrong".* has locks under "dlock"/).waitFor()
   })
 })

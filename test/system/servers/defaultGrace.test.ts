@@ -179,9 +179,9 @@ test("G117, R42: `dlock release` hands no key to a waiter during the grace of th
     yield* use(dlock)
     yield* Effect.promise(() => server.restart())
     yield* Effect.forkScoped(onceUp(dlock.withLock(Effect.never, "k")))
-    // The command's own `ttl` is a second.
+    // The command's own `ttl` is shorter.
     const grace = Effect.map(dlock.inspect("k"), ({ grace }) => Duration.toMillis(grace ?? Infinity))
-    yield* until(() => Effect.runPromise(grace), (left) => left < longGrace.ttl - 2_000)
+    yield* until(() => Effect.runPromise(grace), (left) => left < longGrace.ttl - 11_000, 20_000)
     yield* Effect.promise(() => runCli(server.url, ["release", "k", "--force"]))
     assert.deepInclude(yield* dlock.inspect("k"), { holders: [], waiting: 1 })
   }))

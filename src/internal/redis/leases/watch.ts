@@ -220,7 +220,8 @@ export class Watch {
 
   #learn(age: Lua.Age): void {
     const { createdAt, former, history, node, replacedAt, replacedMillis, run, watchedMillis } = age
-    this.#notedMillis = age.graceMillis
+    // A server that has lost its note gets it back only when a process takes a lock.
+    this.#notedMillis = age.graceMillis || this.#notedMillis
     const { grace, server } = this
     const now = this.#polledAt = grace.now()
     const isSame = run === server.run && former === server.former &&
