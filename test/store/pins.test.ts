@@ -146,7 +146,7 @@ describe("under a volatile policy", () => {
       assert.strictEqual(yield* Effect.promise(() => client.exists(others)), 0)
     }))
 
-  it.live("G118, R86: A cron record from before the pins is pinned when it is read", () =>
+  it.live("G118, R86: A cron record from before the pins is pinned when it is read, and is not read after its time", () =>
     Effect.gen(function*() {
       const { a, client, lasting } = yield* setup()
       yield* a.store.advance("job", offerOf())
@@ -155,6 +155,8 @@ describe("under a volatile policy", () => {
       yield* a.store.advance("job")
       assert.include(yield* lasting, key)
       almost(Number(yield* Effect.promise(() => client.zscore(pins, key))) - Date.now(), long)
+      yield* Effect.promise(() => client.zadd(pins, 1_000, key))
+      assert.isUndefined((yield* a.store.advance("job")).record)
     }))
 
   it.live("G118, R86: `health` shows a policy that has changed to one that evicts locks", () =>

@@ -8,7 +8,7 @@ import { day, now, test } from "../../support/virtualProcesses.js"
 /** Each holds "k" for ever, or waits for the process that does. */
 const calls: Record<"withLock" | "fanout", (dlock: Dlock.Service) => Effect.Effect<unknown, unknown>> = {
   withLock: (dlock) => dlock.withLock(Effect.never, "k"),
-  fanout: (dlock) => dlock.fanout("k", Effect.never)
+  fanout: (dlock) => dlock.fanout("k", Effect.never, { maxRun: Infinity })
 }
 
 const begin = (call: keyof typeof calls, { dlock }: { readonly dlock: Dlock.Service }) =>

@@ -19,6 +19,9 @@ MAX_AHEAD_MILLIS = 3600000
 ---@return Advanced
 return function(keys, offer, tick, step, expiresAt)
   local horizon = now + MAX_AHEAD_MILLIS
+  -- R86 (pins): only the scripts of locks sweep, so the record may have outlived its time.
+  local till = pinsKey and redis.pcall("ZSCORE", pinsKey, keys.record)
+  if type(till) == "string" and till + 0 <= now then pcall(reviewPin, keys.record) end
   local stored, storedTick, storedStep, at = unpack(call("HMGET", keys.record, "record", "tick", "step", "at"))
   if stored and at + 0 > horizon then stored = false end
   local isFurther = not stored or tick - storedTick > 0 or tick == storedTick and step - storedStep > 0
