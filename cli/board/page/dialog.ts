@@ -21,7 +21,7 @@ const choose = (next: typeof chosen): void => {
 
 export const confirmRelease = ({ key, keyText, kind, occupants }: KeyState): void => {
   if (kind === "flight") return
-  const all = { label: `all ${occupants.length} of these`, tokens: occupants.map(({ fencingToken }) => fencingToken) }
+  const all = { label: `all of these (${occupants.length})`, tokens: occupants.map(({ fencingToken }) => fencingToken) }
   const each = occupants.map(({ fencingToken, label }) => ({ label, tokens: [fencingToken] }))
   const isOnly = each.length === 1
   choices.replaceChildren(...[...each, ...isOnly ? [] : [all]].map(({ label, tokens }) => {

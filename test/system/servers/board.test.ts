@@ -137,7 +137,7 @@ describe("a release on the board", () => {
     assert.sameMembers(await namesOf("pool", "semaphore"), ["one", "three"])
     run(permit("pool", { metadata: "later" }))
     await shows(page, "pool", "3 of 4")
-    await page.getByRole("radio", { name: "all 3 of these" }).check()
+    await page.getByRole("radio", { name: "all of these (3)" }).check()
     await press(page, "Force").then(() => says(page, "Took the key from 2 holders. 1 no longer had the key."))
     await waitFor(async () => (await namesOf("pool", "semaphore")).join() === "later")
   })
