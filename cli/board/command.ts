@@ -5,6 +5,7 @@ import * as Console from "effect/Console"
 import * as Effect from "effect/Effect"
 import { randomBytes } from "node:crypto"
 import type { Dlock } from "../../src/Dlock.js"
+import * as RedisLayer from "../../src/RedisLayer.js"
 import { describeEmptyList } from "../shared/emptyList.js"
 import { kindFlag, kinds } from "../shared/flags.js"
 import { toJson } from "../shared/json.js"
@@ -35,6 +36,8 @@ export const board = Command.make("board", input, ({ port, release, ...options }
     const describeEmpty = describeEmptyList(options)
     const context = yield* Effect.context<Dlock | Effect.Services<typeof describeEmpty>>()
     const poller = new Poller(options, Effect.provide(describeEmpty, context))
+    const { client } = yield* RedisLayer.Redis
+    client.on("close", poller.onDisconnect)
     // Fails if Redis is unreachable at the start.
     yield* poller.poll
     const token = release ? randomBytes(16).toString("base64url") : undefined

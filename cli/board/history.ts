@@ -25,7 +25,7 @@ export interface Poll {
   /** When this observation has ended, and when the one before it began. */
   readonly now: number
   readonly previous: number
-  /** Whether one has failed in between, so that Redis may have lost its data. */
+  /** Whether the connection has failed in between, so that Redis may have lost its data. */
   readonly isAfterOutage: boolean
 }
 
@@ -36,10 +36,12 @@ const toleranceMillis = 1000
 
 const startOf = ({ heldFor }: Holder, now: number): number => now - Duration.toMillis(heldFor)
 
-/** A flight has no fencing token, so its start identifies it. */
+const isSameRun = ({ from, name }: Holding, leader: Holder, now: number): boolean =>
+  name === nameOf(leader) && Math.abs(from - startOf(leader, now)) < toleranceMillis
+
+/** A flight has no fencing token, so its process and its start identify it. */
 const identityOf = (holder: Holder, leases: ReadonlyArray<Lease>, now: number): number =>
-  holder.fencingToken ??
-    leases.find(({ holding }) => Math.abs(holding.from - startOf(holder, now)) < toleranceMillis)?.holding.from ??
+  holder.fencingToken ?? leases.find(({ holding }) => isSameRun(holding, holder, now))?.holding.from ??
     startOf(holder, now)
 
 const identify = ({ fencingToken, from }: Holding): number => fencingToken ?? from

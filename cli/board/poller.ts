@@ -21,9 +21,13 @@ export class Poller {
   private polls: ReadonlyArray<{ readonly readAt: number; readonly tracks: Tracks }> = []
   private startedAt = 0
   private problem: string | undefined
+  private hasLostContact = false
   private empty = { text: "", until: -Infinity }
 
   constructor(readonly options: Dlock.ListOptions, private readonly describeEmpty: Effect.Effect<string>) {}
+
+  /** A quick restart of Redis makes no poll fail. */
+  readonly onDisconnect = (): void => void (this.hasLostContact = true)
 
   changeSince(known?: number): Change {
     const [{ readAt, tracks } = { readAt: 0, tracks: none }] = this.polls
@@ -39,11 +43,13 @@ export class Poller {
 
   readonly poll = Effect.gen({ self: this }, function*() {
     const startedAt = yield* Clock.currentTimeMillis
+    const hadLostContact = this.hasLostContact || this.problem !== undefined
+    this.hasLostContact = false
     const seen = yield* Stream.runCollect(Dlock.list(this.options)).pipe(
       Effect.tapError((error) => Effect.sync(() => this.problem = formatError(error)))
     )
     const now = yield* Clock.currentTimeMillis
-    const isAfterOutage = this.problem !== undefined
+    const isAfterOutage = hadLostContact || this.hasLostContact
     const tracks = observe(this.polls[0]?.tracks ?? none, seen, { now, previous: this.startedAt, isAfterOutage })
     if (tracks.size === 0 && now >= this.empty.until) {
       this.empty = { text: yield* this.describeEmpty, until: now + emptyTextMillis }

@@ -90,7 +90,7 @@ export class Row {
     this.tick(now)
     const { end, heldFor, holder, key, kind, notes, queuedFor, waiting } = this
     const lines = [key, kind, holder, notes, heldFor, waiting, queuedFor, end].map(({ textContent }) => textContent)
-    return [...lines, holder.title, this.state.key].join("\n")
+    return [...lines, ...this.state.holdings.filter(isHeld).map(({ name }) => name), this.state.key].join("\n")
   }
 
   /** What still lasts ends beyond the right edge. */

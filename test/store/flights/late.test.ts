@@ -37,7 +37,10 @@ it.effect("R47: A join that was refused for being late is not sent again after i
 
 it.effect("R3: A join first asks for an unknown time, except through a cluster client, where it is late on purpose", () =>
   Effect.gen(function*() {
-    const [own, cluster] = [playStore(), playStore({ clusterClient: { clientOfServer: () => undefined, hasSlotOf: () => true } })]
+    const [own, cluster] = [
+      playStore(),
+      playStore({ clusterClient: { clientOfServer: () => undefined, hasSlotOf: () => true } })
+    ]
     for (const { serverClock, store } of [own, cluster]) {
       serverClock.forget()
       yield* Effect.forkChild(store.flights.join({ ...request, ttlMillis: 7 }))

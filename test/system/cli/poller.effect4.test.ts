@@ -2,11 +2,14 @@
 import { assert, describe, it } from "@effect/vitest"
 import type { Lock } from "effect-dlock"
 import { Dlock } from "effect-dlock"
+import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Scope from "effect/Scope"
 import * as TestClock from "effect/testing/TestClock"
+import { observe } from "../../../cli/board/history.js"
 import { Poller } from "../../../cli/board/poller.js"
+import type { Inspection } from "../../../cli/shared/view.js"
 
 /** Polls every 300 ms for the given time. */
 const pollFor = (poller: Poller, millis: number) =>
@@ -81,6 +84,17 @@ describe("a board", () => {
       }
       assert.strictEqual(holdingsOf(poller).length, 3)
     }).pipe(Effect.provide(Dlock.layerMemory)))
+
+  it("The board tells apart the runs of two processes that begin within a second", () => {
+    const seen = (metadata: string): Inspection => ({
+      ...{ key: "f", kind: "flight", followers: 0 },
+      leader: { metadata, runningFor: Duration.zero, remaining: Duration.seconds(10) }
+    })
+    const first = observe(new Map(), [seen("web")], { now: 300, previous: 0, isAfterOutage: false })
+    const second = observe(first, [seen("worker")], { now: 600, previous: 300, isAfterOutage: false })
+    const holdings = second.get("flight f")?.state.holdings.map(({ end, name }) => [name, end?.how])
+    assert.deepStrictEqual(holdings, [["web", "released"], ["worker", undefined]])
+  })
 
   it.effect("The board reports only what has changed since the last poll", () =>
     Effect.gen(function*() {

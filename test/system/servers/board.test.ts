@@ -82,6 +82,8 @@ describe("dlock board", () => {
   })
 })
 
+const quiet = { info: () => {}, warn: () => {}, error: () => {} }
+
 const rowOf = (page: Page, key: string) => page.locator("tbody tr").filter({ hasText: key })
 
 const keysOf = (page: Page) => page.locator(".key").allTextContents()
@@ -243,7 +245,6 @@ describe("what the board shows", () => {
   it("In an outage its timers stop. Afterwards the end of a holder is unknown, and a key is in its grace", async () => {
     const own = await startRedis()
     onTestFinished(() => own.stop())
-    const quiet = { info: () => {}, warn: () => {}, error: () => {} }
     const app = DlockPromise.make({ url: own.url, ttl: "30 seconds", metadata: "holder", logger: quiet })
     const [held, waiter] = [await app.acquire("before"), new AbortController()]
     const page = await open((await startBoardAt(own.url)).url)
@@ -260,6 +261,23 @@ describe("what the board shows", () => {
     assert.match((await runCli(own.url, ["ls"])).stdout, /after {2}grace period ends in \d+s\n/)
     waiter.abort()
     await Promise.allSettled([waiting, held.release()]).then(() => app.close())
+  })
+
+  it("After a quick restart the end of a holder is unknown too, and it claims no grace that is turned off", async () => {
+    const own = await startRedis()
+    onTestFinished(() => own.stop())
+    await using app = DlockPromise.make({ url: own.url, metadata: "holder", graceAfterRestart: 0, logger: quiet })
+    const before = await app.acquire("before")
+    const { cli, url } = await startBoardAt(own.url)
+    const page = await open(url)
+    // So no poll of the board fails.
+    cli.kill("SIGSTOP")
+    await own.restart().finally(() => cli.kill("SIGCONT"))
+    await shows(page, "before", /^end unknown/)
+    const after = await waitFor(() => app.acquire("after"))
+    await shows(page, "after", "holder")
+    assert.notInclude(await rowOf(page, "after").innerText(), "grace")
+    await Promise.allSettled([before.release(), after.release()])
   })
 
   it("A key in its `lockDelay` or under `hold` has the note of `dlock ls`, and can be forced", async () => {
@@ -320,7 +338,8 @@ describe("what the board shows", () => {
       await page.getByLabel("Filter").fill(text)
       assert.deepStrictEqual(await keysOf(page), [`sorted/${key}`])
     }
-    await page.getByLabel("Filter").fill("no such text")
+    // Only the tooltips have this.
+    await page.getByLabel("Filter").fill("fencing token")
     await page.getByText("No key matches the filter.").waitFor()
     const empty = await open((await startBoard("--prefix", "wrong")).url)
     await empty.getByText(/^Found nothing .*"wrong".* has locks under "dlock"/).waitFor()

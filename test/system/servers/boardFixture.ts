@@ -53,7 +53,7 @@ export const boardFixture = async () => {
   /** A job that runs until it is stopped, or the test ends. */
   const run = (job: Effect.Effect<unknown, unknown, Dlock.Dlock | Scope.Scope>) => {
     const fiber = locks.runFork(Effect.scoped(job))
-    const stop = () => Effect.runPromise(Fiber.interrupt(fiber))
+    const stop = () => Effect.runPromise(Effect.asVoid(Fiber.interrupt(fiber)))
     onTestFinished(stop)
     return { stop, ended: Effect.runPromise(Fiber.await(fiber)) }
   }

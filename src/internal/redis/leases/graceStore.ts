@@ -72,7 +72,7 @@ export const make = (store: Stores, watch: Watch): Stores => {
     Effect.flatMap(read, (found) =>
       Effect.map(grace.untilClosed(watch.settled), () => {
         const left = watch.graceLeft()
-        return watch.isKnown && left > 0 ? add(found, left) : found
+        return watch.isKnown && watch.concernsAnybody && left > 0 ? add(found, left) : found
       }))
 
   return {

@@ -85,6 +85,11 @@ export class Watch {
       (isSkipped || this.#hasShards || this.#refusesOnlyPolls || !this.options.isIdentified())
   }
 
+  /** Otherwise the processes that take locks may have turned the grace off, and a report of it would mislead. */
+  get concernsAnybody(): boolean {
+    return this.grace.appliesTo !== "Replacing" || this.#usedAt > -Infinity || this.#notedMillis > 0
+  }
+
   /** A process that takes no locks, such as `dlock release`, has no `ttl` to go by, but can still cause a grant. */
   get #millis(): number {
     const { appliesTo, millis } = this.grace
