@@ -4,11 +4,10 @@ import * as Effect from "effect/Effect"
 import * as Redacted from "effect/Redacted"
 import type { Destination } from "../../src/internal/redis/address/address.js"
 import { destinationOf } from "../../src/internal/redis/address/address.js"
-import type { HostAndPort } from "../../src/internal/redis/address/url.js"
 import { escaped, listed } from "../../src/internal/util/listed.js"
 import { dlock } from "./settings.js"
 
-const addressOf = ({ host = "localhost", port = 6379 }: HostAndPort): string =>
+const addressOf = ({ host = "localhost", port = 6379 }: NonNullable<Destination["nodes"]>[number]): string =>
   host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`
 
 const databaseOf = ({ nodes, options }: Destination): string => {
