@@ -7,7 +7,7 @@ import { destinationOf } from "../../src/internal/redis/address/address.js"
 import { escaped, listed } from "../../src/internal/util/listed.js"
 import { dlock } from "./settings.js"
 
-const addressOf = ({ host = "localhost", port = 6379 }: NonNullable<Destination["nodes"]>[number]): string =>
+const addressOf = ({ host = "localhost", port = 6379 }: Pick<Destination["options"], "host" | "port">): string =>
   host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`
 
 const databaseOf = ({ nodes, options }: Destination): string => {
