@@ -11,6 +11,9 @@ export const commandTimeout = 2_000
 /** How long a client may take to resume once there is a new primary. */
 const movesWithin = 2_000
 
+/** The new primary grants nothing for that long. */
+const grace = ttl
+
 const processes = 3
 
 export interface Replacement {
@@ -36,14 +39,14 @@ export const underLoad = ({ options, replace, untilLeft, url, what }: Replacemen
     const from = monotonicMicros()
     yield* replace
     const replacedAt = monotonicMicros()
+    yield* untilLeft(processes)
+    atMost(`${what}: all have moved`, (monotonicMicros() - replacedAt) / 1_000, movesWithin)
     const enters = (message: any): message is TurnMessage => message.type === "entered" && message.at > replacedAt
     yield* until(() => workers.every(({ messages }) => messages.some(enters)))
     for (const { messages } of workers) {
-      atMost(`${what}: first success`, (messages.find(enters)!.at - replacedAt) / 1_000, movesWithin)
+      atMost(`${what}: first success`, (messages.find(enters)!.at - replacedAt) / 1_000, movesWithin + grace)
     }
-    yield* untilLeft(processes)
     const to = monotonicMicros()
-    atMost(`${what}: all have moved`, (to - replacedAt) / 1_000, movesWithin)
     const losses = [{ from, to, fence: 1_000 * Date.now() }]
     return yield* judged({ workers, nameOf: (i) => `worker ${i}`, url, commandTimeout, losses })
   })

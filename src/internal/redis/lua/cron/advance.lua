@@ -19,18 +19,11 @@ MAX_AHEAD_MILLIS = 3600000
 ---@return Advanced
 return function(keys, offer, tick, step, expiresAt)
   local horizon = now + MAX_AHEAD_MILLIS
-  -- R86 (pins): only the scripts of locks sweep, so the record may have outlived its time.
-  local till = pinsKey and redis.pcall("ZSCORE", pinsKey, keys.record)
-  if type(till) == "string" and till + 0 <= now then pcall(reviewPin, keys.record) end
+  if pinsKey then pcall(repin, keys.record) end
   local stored, storedTick, storedStep, at = unpack(call("HMGET", keys.record, "record", "tick", "step", "at"))
   if stored and at + 0 > horizon then stored = false end
   local isFurther = not stored or tick - storedTick > 0 or tick == storedTick and step - storedStep > 0
-  if offer == "" or not isFurther or tick + 0 > horizon then
-    -- R86 (pins): the record can date from before the pins, and its next tick can be a month away.
-    local left = pinsKey and stored and redis.pcall("PTTL", keys.record)
-    if type(left) == "number" and left > 0 then pcall(pin, keys.record, text(now + left)) end
-    return "Advanced", stored or ""
-  end
+  if offer == "" or not isFurther or tick + 0 > horizon then return "Advanced", stored or "" end
   -- R8 (failure isolation): after a delete, a full Redis accepts writes.
   call("HDEL", keys.record, "")
   call("HSET", keys.record, "record", offer, "tick", tick, "step", step, "at", nowDigits)

@@ -40,6 +40,15 @@ function reviewPin(key)
   call("ZREM", pinsKey, key)
 end
 
+-- For a key that is read much more often than written. It can date from before the pins, or have outlived its time,
+-- because only the scripts of locks sweep.
+function repin(key)
+  local left = call("PTTL", key)
+  if left > 0 then return pin(key, text(now + left)) end
+  local till = call("ZSCORE", pinsKey, key)
+  if till and till + 0 <= now then reviewPin(key) end
+end
+
 -- Reviews the locks of this script, and then more overdue pins than it can have added (R21, everything expires).
 -- Returns its argument.
 function withPins(reply)
