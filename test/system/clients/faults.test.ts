@@ -105,7 +105,7 @@ for (const [name, layer] of Object.entries(clients)) {
         // The client may still be connecting. Then the library repeats the release.
         yield* Effect.ignore(lock.release)
         const [, took] = yield* timed(Fiber.join(waiter))
-        atMost(`${name}: a waiter after a restart`, took, ttl)
+        atMost(`${name}: a waiter after a restart and its grace`, took, 2 * ttl)
       }))
 
     test("G1: locks stay exclusive while all connections are killed again and again, and nothing is left", () =>

@@ -82,7 +82,7 @@ describe.concurrent("a failover", () => {
       assert.strictEqual((yield* b.dlock.inspect("k")).waiting, 1)
       const [next, took] = yield* timed(Effect.andThen(held.release, Fiber.join(waiter)))
       // If its subscriber has not reconnected yet, the waiter learns of the grant by polling.
-      atMost("failover: hand-over", took, reconnect)
+      atMost("failover: hand-over after the grace", took, reconnect + ttl)
       assert.isAbove(next.fencingToken, held.fencingToken)
     }))
 

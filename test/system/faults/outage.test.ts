@@ -160,6 +160,7 @@ describe.concurrent("a Redis that is down", () => {
       yield* Effect.promise(() => server.restart({ keepData: true }))
       // Past the renewals that had to be repeated.
       yield* Effect.sleep(options.ttl)
+      yield* until(() => Effect.runPromise(a.dlock.inspect("k")), ({ grace }) => grace === undefined)
       yield* held.check
       assert.strictEqual((yield* TestEdition.poll(waiter))._tag, "None")
       const [next, took] = yield* timed(Effect.andThen(held.release, Fiber.join(waiter)))

@@ -128,7 +128,7 @@ describe.concurrent.each(versions)("clients that the caller provides: %s", (name
       const retryStrategy = () => 50
       const commands = yield* open(connect, server.url, { retryStrategy })
       const messages = yield* open(connect, server.url, { retryStrategy })
-      const { dlock } = yield* serveClients(commands, messages, { ttl: 60_000 })
+      const { dlock } = yield* serveClients(commands, messages, { ttl: 60_000, graceAfterRestart: 0 })
       yield* dlock.withLock(Effect.void, "k")
       yield* Effect.promise(() => server.restart())
       yield* Effect.retry(dlock.inspect("k"), { times: 100 })

@@ -43,6 +43,9 @@ const looksElsewhere = ({ words }: Refusal): boolean => words === "READONLY" || 
 const patienceUnder = (refusal: Refusal): number => slack + (looksElsewhere(refusal) ? commandTimeout : 0)
 const pauseAfter = (refusal: Refusal): number => looksElsewhere(refusal) ? 1_250 + slack : 0
 
+/** A refusal by a replica ends with its promotion, whose grace would hide how soon calls resume. */
+const noGrace = { graceAfterRestart: 0 }
+
 const user = (...rules: ReadonlyArray<string>) => (admin: Client) => admin.acl("SETUSER", "default", ...rules)
 
 const refusals: ReadonlyArray<Refusal> = [
@@ -106,7 +109,7 @@ describe.concurrent.each(refusals)("$name", (refusal) => {
       yield* nothingUnhandled
       const { url } = yield* redis
       const admin = yield* clientOf(url)
-      const service = yield* serve(url)
+      const service = yield* serve(url, noGrace)
       yield* Effect.scoped(service.dlock.lock("k"))
       yield* Effect.promise(() => admin.flushall())
       yield* Effect.promise(() => make(admin))
@@ -124,7 +127,7 @@ describe.concurrent.each(refusals)("$name", (refusal) => {
       yield* nothingUnhandled
       const { url } = yield* redis
       const admin = yield* clientOf(url)
-      const { dlock } = yield* serve(url)
+      const { dlock } = yield* serve(url, noGrace)
       yield* Effect.scoped(dlock.lock("k"))
       yield* Effect.promise(() => admin.flushall())
       const lock = yield* dlock.once("other", { ttl: longTtl })
@@ -175,7 +178,7 @@ const heldUnder = ({ make }: Refusal, leaseMillis = ttl) =>
     yield* nothingUnhandled
     const { url } = yield* redis
     const admin = yield* clientOf(url)
-    const [holder, other] = [yield* serve(url), yield* serve(url)]
+    const [holder, other] = [yield* serve(url, noGrace), yield* serve(url, noGrace)]
     const lock = yield* holder.dlock.once("k", { ttl: leaseMillis })
     const waiter = yield* Effect.forkChild(other.dlock.lock("k", { ttl: 10_000 }))
     yield* untilWaiting(holder.dlock, "k", 1)
