@@ -28,7 +28,13 @@ const [interrupted, shutDown] = ["Effect.runPromise(Fiber.interrupt(listing.fibe
 
 /** By page, in the order of its listings. A string names the test that runs one which is not a whole program. */
 const cases: Readonly<Record<string, ReadonlyArray<Case | string>>> = {
-  "README.md": [{ prints: /charging customer 42/ }, { prints: /^charging customer 42\n$/ }],
+  "README.md": [
+    { prints: /charging customer 42/ },
+    { prints: /^charging customer 42\n$/ },
+    { prints: /^the price is 3000\n$/ },
+    { prints: /^calling the API\n$/ },
+    { ...shutDown, prints: /report for/ }
+  ],
   "docs/setup.md": [{ prints: /working/ }, { prints: /^working\n$/ }],
   "docs/web-servers.md": [{ caller: run("charge"), prints: /charging/ }],
   "docs/frameworks.md": [{
@@ -102,9 +108,9 @@ const leftDue = (tick: number) =>
     fence: 0
   }) as const
 
-it.for(programs)("$name runs as printed", async ({ keepsRunning, name, prints, requests = [] }, context) => {
+it.for(programs)("$name runs as printed", async ({ code, keepsRunning, name, prints, requests = [] }, context) => {
   const [redis, upstream] = await Promise.all([redisFor(context), upstreamFor(context)])
-  if (name.includes("cron")) await Effect.runPromise(dueTick(redis, "report", leftDue))
+  if (code.includes(".cron(")) await Effect.runPromise(dueTick(redis, "report", leftDue))
   const worker = start(name, { redis, upstream }, context)
   if (keepsRunning) await waitFor(() => prints.test(worker.output()))
   expect(await (keepsRunning ? worker.kill("SIGTERM") : worker.exited), worker.output()).toEqual({
@@ -123,7 +129,8 @@ describe("No listing gives up mutual exclusion to end a wait", () => {
     "The first listings of %s set `wait`, and no `maxHold`",
     (page) => {
       for (const code of listingsOf(page).slice(0, cases[page]!.length)) {
-        expect([/\bwait: /.test(code), hasMaxHold(code)], code).toEqual([true, false])
+        const canWait = !/locks\.(fanout|cron)\(/.test(code) // these two have no such option
+        expect([/\bwait: /.test(code), hasMaxHold(code)], code).toEqual([canWait, false])
       }
     }
   )

@@ -78,6 +78,12 @@ afterAll(async () => {
   fs.rmSync(workspace, { recursive: true, force: true })
 })
 
+/** Lets README's cron job tick every second, and shuts it down once it has printed something. */
+const withOneTick = (block: string): string =>
+  `${block.replace("0 3 * * *", "* * * * * *")}
+const { log } = console
+console.log = (...words) => (log(...words), console.log = log, setTimeout(shutDown))`
+
 /** Runs each of README's programs in a project. Its key is taken at first, so it must give up or show up in the queue. */
 const runReadme = (folder: string): Promise<void> =>
   Effect.gen(function*() {
@@ -86,7 +92,8 @@ const runReadme = (folder: string): Promise<void> =>
     const blocks = readmePrograms(server.url)
     assert.isNotEmpty(blocks)
     for (const block of blocks) {
-      const code = ts.transpile(block, { module: ts.ModuleKind.ESNext, target: ts.ScriptTarget.ES2022 })
+      const source = block.includes("locks.cron(") ? withOneTick(block) : block
+      const code = ts.transpile(source, { module: ts.ModuleKind.ESNext, target: ts.ScriptTarget.ES2022 })
       fs.writeFileSync(path.join(folder, "readme.js"), code)
       const lock = yield* Dlock.lock(key)
       const program = Effect.promise(() => run(folder, process.execPath, "readme.js"))
