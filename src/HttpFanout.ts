@@ -157,8 +157,9 @@ export interface RunOptions<Request> extends Options<Request> {
 }
 
 /**
- * Replaces `FetchHttpClient.layer` with a client that shares responses, as {@link client} describes. It compares
- * requests as `fetch` gets them, including the cookies and tokens that you add on top, and the
+ * Replaces `FetchHttpClient.layer` with a client that shares responses, as {@link client} describes.
+ *
+ * It compares requests as `fetch` gets them, including the cookies and tokens that you add on top, and the
  * `FetchHttpClient.RequestInit` of the layer or the call. A `retry` that you add runs for each caller.
  *
  * **Gotchas**: with your own `FetchHttpClient.Fetch` it shares nothing, unless there is a `key`. If a global dispatcher
@@ -177,6 +178,7 @@ export interface RunOptions<Request> extends Options<Request> {
  *
  * @since 4.20.0
  * @category Layers
+ * @function
  */
 export const layer: (
   options?: RunOptions<HttpClientRequest.HttpClientRequest>

@@ -32,7 +32,9 @@ Dlock.once(1)
 // @ts-expect-error and what is internal has none
 type Store = typeof import("effect-dlock/internal/store")
 
-const key: Effect.Effect<string, DlockError.LockAcquisitionError | DlockError.BackendError | DlockError.InvalidKeyError> =
+type Failure = DlockError.LockAcquisitionError | DlockError.LockLostError | DlockError.BackendError | DlockError.InvalidKeyError
+
+const key: Effect.Effect<string, Failure> =
   Effect.scoped(Dlock.once("k")).pipe(Effect.map((lock) => lock.key), Effect.provide(Dlock.layerMemory))
 
 Effect.runPromise(key).then((key) => console.log(key, Dlock.once === Subpath.once, typeof DlockError.LockLostError))
@@ -48,9 +50,14 @@ const program = Effect.gen(function*() {
   yield* Effect.sleep(2_500)
   yield* lock.check
   const { holders } = yield* Dlock.inspect("k")
-  const released = yield* Dlock.askRelease("k")
   const shared = Dlock.fanout("f", Effect.delay(Effect.succeed("answer"), 50))
   const answers = yield* Effect.all([shared, shared], { concurrency: 2 })
+  yield* lock.release
+  const asked = yield* Dlock.lock("asked")
+  // Once it has been guarded, its loss does not interrupt the scope.
+  yield* asked.guard(Effect.void)
+  const released = yield* Dlock.askRelease("asked")
+  yield* Effect.andThen(Effect.flip(asked.lost), Effect.ignore(asked.release))
   console.log(holders.length, released, ...answers)
 }).pipe(Effect.scoped, Effect.provide(Dlock.layerRedis({ url: process.argv[1] })))
 

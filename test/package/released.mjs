@@ -1,5 +1,5 @@
 /**
- * A program of versions 4.0.0 and 3.0.0, which must work with every later version: do not change it. It uses every public
+ * A program of versions 4.0.0 and 3.0.0, which changes only by the upgrade steps of the changelog. It uses every public
  * function of these versions once, in memory and on Redis, by names that both majors of Effect have. Plain JavaScript: it is run
  * where the package is installed.
  */

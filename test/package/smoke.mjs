@@ -31,6 +31,8 @@ const later = Effect.gen(function*() {
   )
   assert.equal(yield* Deferred.await(ticked), 1)
   used.add(DlockError).add(isDlockError).add(modules.Singleton.layer).add(modules.Singleton.cron)
+  yield* Layer.build(modules.HttpFanout.layer())
+  used.add(modules.HttpFanout.layer)
   // Another edition may have cached its outcome on this server.
   yield* Dlock.forget("kept")
   let runs = 0

@@ -11,4 +11,7 @@ const loggers = {
   winston: createLogger({ transports: [new transports.Console()] })
 }
 
-for (const [name, logger] of Object.entries(loggers)) DlockPromise.make(Dlock.layerMemory, { logger, [name]: true })
+for (const [name, logger] of Object.entries(loggers)) {
+  const locks = DlockPromise.make(Dlock.layerMemory, { logger })
+  void locks.withLock("k", () => {}, { [name]: true }).then(locks.close)
+}
