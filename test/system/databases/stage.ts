@@ -57,6 +57,8 @@ export const setStage = async (options?: Parameters<typeof startPostgres>[0]) =>
     const instance = DlockPromise.make({
       url: redis.url,
       ttl: longTtl,
+      // The tests restart Redis to get two holders.
+      graceAfterRestart: 0,
       commandTimeout: longLimit,
       redis: { connectTimeout: longLimit }
     })

@@ -17,7 +17,7 @@ test("R4: A waiter does not rely on a heartbeat that the new primary has missed"
     const { primary, replicas } = yield* replicated()
     const replica = replicas[0]!
     const [commands, messages, ofHolder] = [yield* proxyTo(primary), yield* proxyTo(primary), yield* proxyTo(primary)]
-    const holder = yield* serve(ofHolder.url, { commandTimeout: 5_000 })
+    const holder = yield* serve(ofHolder.url, { commandTimeout: 5_000, graceAfterRestart: 0 })
     const waiter = yield* serve(commands.url, { messagesUrl: messages.url, commandTimeout: 30_000 })
     yield* until(() => Effect.runPromise(waiter.dlock.health), ({ isSubscribed }) => isSubscribed)
     const held = yield* holder.dlock.lock("k", { ttl: longTtl })

@@ -14,6 +14,8 @@ const runtime = ManagedRuntime.make(Layer.merge(
   Dlock.layerRedis({
     url: redisUrl,
     ttl: Number(ttl),
+    // The tests restart Redis to get two holders.
+    graceAfterRestart: 0,
     commandTimeout: longLimit,
     redis: { connectTimeout: longLimit }
   }),
