@@ -49,11 +49,11 @@ it.live("An error of the library shows a host to the client, unless it is mapped
     assert.include((yield* respond(Dlock.withLock(Effect.void, key, { wait: 0 }))).body, hostname())
   }).pipe(Effect.scoped, Effect.provide(DlockLive)))
 
-it.live("The error of a shared job keeps its status only with a schema", () =>
+it.live("The error of a shared job keeps its status, with or without a schema", () =>
   Effect.gen(function*() {
     const schema = { success: Schema.Void, error: NotFound }
     assert.strictEqual((yield* respond(Dlock.fanout("with", missing, { schema }))).status, 404)
-    assert.strictEqual((yield* respond(Dlock.fanout("without", missing))).status, 500)
+    assert.strictEqual((yield* respond(Dlock.fanout("without", missing))).status, 404)
   }).pipe(Effect.provide(Dlock.layerMemory)))
 
 it.live("catchReasons does not match a reason that is a string", () =>
