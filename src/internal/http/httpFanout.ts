@@ -19,6 +19,7 @@ import type { BackendError, FanoutError } from "../../DlockError.js"
 import type * as HttpFanout from "../../HttpFanout.js"
 import * as Options from "../api/options.js"
 import { Dlock as Tag } from "../api/tag.js"
+import { defaultMaxRunMillis } from "../timing/limits.js"
 import { lazy } from "../util/values.js"
 import type { Limits } from "./body.js"
 import * as Cache from "./cache.js"
@@ -44,7 +45,7 @@ interface HttpSettings<Req> extends Cache.CacheSettings {
 
 export const harmlessHeaders = Request.harmless
 
-const defaults = { maxBodyBytes: 524_288, maxBodyTime: "5 seconds", maxRunMillis: 300_000 } as const
+const defaults = { maxBodyBytes: 524_288, maxBodyTime: "5 seconds" } as const
 
 /** A cache obeys these request headers itself. */
 const cacheHeaders = ["cache-control", "pragma"]
@@ -65,7 +66,7 @@ const decode = <Req>(options: HttpFanout.Options<Req>): HttpSettings<Req> => {
   const { maxRunMillis } = Options.decodeFanout(fanout, {
     ttlMillis: maxMillis,
     maxPayloadBytes,
-    maxRunMillis: defaults.maxRunMillis
+    maxRunMillis: defaultMaxRunMillis
   })
   if (identity !== undefined && (typeof identity !== "string" || identity === "")) {
     throw Options.invalid("identity", "a string that is not empty", identity)

@@ -191,3 +191,6 @@ export const unexpectedGraceMillis = 100
 
 /** The longest pause of a call that waits for the end of a grace without queueing. */
 export const graceRetryMillisMax = 1_000
+
+/** How long a shared job may run, unless the program says otherwise (R60, abandoned jobs). */
+export const defaultMaxRunMillis = 300_000

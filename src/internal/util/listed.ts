@@ -17,9 +17,10 @@ export const listed = <A>(
 /** Characters that end a line, control a terminal, change the direction of text, or do not show. */
 export const controls = /[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu
 
+export const escapeOf = (character: string): string => `\\u{${character.codePointAt(0)?.toString(16)}}`
+
 /** Keys and metadata can come from users, and messages end up in logs and terminals. */
-export const escaped = (text: string): string =>
-  text.replace(controls, (character) => `\\u{${character.codePointAt(0)?.toString(16)}}`)
+export const escaped = (text: string): string => text.replace(controls, escapeOf)
 
 /** JSON alone escapes only the controls below U+0020. */
 export const inQuotes = (text: string): string => escaped(JSON.stringify(text))

@@ -1,6 +1,7 @@
 /** Parses values as people type them. An environment variable is text, whatever type a program declares for it. */
 import * as Duration from "effect/Duration"
 import * as Option from "effect/Option"
+import { escapeOf } from "./listed.js"
 
 /** Turns digits into a number, and leaves anything else to the option's own check. */
 export const fromDigits = <A>(input: A): A | number =>
@@ -53,8 +54,7 @@ export const clarificationOf = (text: string): string | undefined =>
 const invisible = /(?!\p{Join_Control}|\p{Emoji_Component})[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/u
 
 /** JSON leaves most invisible characters as they are. */
-const showInvisible = (text: string): string =>
-  JSON.stringify(text).replace(/[^\S ]|[\p{Cc}\p{Cf}]/gu, (one) => `\\u{${one.codePointAt(0)?.toString(16)}}`)
+const showInvisible = (text: string): string => JSON.stringify(text).replace(/[^\S ]|[\p{Cc}\p{Cf}]/gu, escapeOf)
 
 /**
  * Warns of a prefix that is not what it looks like, as after a shell has read a file with Windows line ends. Correcting
