@@ -203,13 +203,15 @@ for (const world of worlds) {
         Effect.gen(function*() {
           const { ask, runs } = yield* start(world, () => ({ headers: { ...control("max-age=102"), age: "100" } }))
           const startedAt = Date.now()
-          let storedAt = startedAt
+          yield* ask()
+          const storedBy = Date.now()
+          // Each bound holds however long this process pauses between two requests.
           while (runs() < 2) {
-            if ((yield* ask()).run === 1) storedAt = Date.now()
             yield* Effect.sleep("20 millis")
+            const askedAt = Date.now()
+            if ((yield* ask()).run === 1) assert.isAtMost(askedAt, storedBy + 2_000)
           }
-          assert.isAbove(storedAt, startedAt + 500)
-          assert.isAtLeast(Date.now(), startedAt + 1_000)
+          assert.isAtLeast(Date.now(), startedAt + 1_900)
         }))
 
       it.live("The cache skips a stored response that the request does not accept, and stores the new one", () =>
