@@ -260,7 +260,7 @@ describe("a leave", () => {
     }))
 
   for (const extendedTo of [ttlMillis, 3 * ttlMillis]) {
-    it.effect(`G66, R15: A leave is repeated until a lease of ${extendedTo} ms has expired in any case`, () =>
+    it.effect(`R15: A leave is repeated until a lease of ${extendedTo} ms has expired in any case`, () =>
       Effect.gen(function*() {
         const { engine, lease, leave, refresh } = yield* holding
         const extending = yield* Effect.forkChild(engine.extend(lease, extendedTo))

@@ -467,7 +467,7 @@ describe("a holder", () => {
     ))
 
   for (const [ttlMillis, pause] of [[300, 50], [6_000, 600], [60_000, 1_000]] as const) {
-    it(`G65: A failed renewal is repeated after ${pause} ms if the ttl is ${ttlMillis} ms`, () =>
+    it(`G60: A failed renewal is repeated after ${pause} ms if the ttl is ${ttlMillis} ms`, () =>
       becomes(
         held({ refreshingSince: 100 }),
         at(120, answered(100, failed), { ttlMillis }),

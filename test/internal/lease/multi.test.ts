@@ -64,7 +64,7 @@ describe("a lease on several keys that are free", () => {
       assert.strictEqual((yield* Effect.flip(engine.remaining(lease))).reason, "Superseded")
     }))
 
-  it.effect("G68: Leases on several keys are renewed in commands of at most 32 keys", () =>
+  it.effect("G24: Leases on several keys are renewed in commands of at most 32 keys", () =>
     Effect.gen(function*() {
       const { acquire, ask, refresh } = yield* multi
       for (let i = 0; i < 11; i++) {

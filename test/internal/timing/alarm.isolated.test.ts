@@ -138,14 +138,14 @@ describe("the checks of the subscription", () => {
     }
   }
 
-  it("G64: The subscription is checked every 500 ms while a call waits, but not in the first 100 ms", () => {
+  it("G9: The subscription is checked every 500 ms while a call waits, but not in the first 100 ms", () => {
     const { probes, wait } = setup()
     wait(1, 10_000, 11_200)
     wait(-1, 11_200, 20_000)
     assert.deepStrictEqual(probes, [10_100, 10_600, 11_100])
   })
 
-  it("G64: The subscription is checked during short waits too, after the first one", () => {
+  it("G9: The subscription is checked during short waits too, after the first one", () => {
     const { probes, wait } = setup()
     for (let at = 1_000; at <= 4_000; at += 1_000) {
       wait(1, at, at + 50)

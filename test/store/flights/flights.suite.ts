@@ -396,7 +396,7 @@ export const suite = (name: string, make: Backend["make"], { elapse, theorem }: 
         follows(yield* b.join("B2", { replaces: "nobody" }))
       }))
 
-    theorem("G71: An outcome over 64 KB is stored, and only its followers fetch it", () =>
+    theorem("G38: An outcome over 64 KB is stored, and only its followers fetch it", () =>
       Effect.gen(function*() {
         const { a, b } = yield* world(make)
         for (const [length, isSent] of [[65_536, true], [65_537, false], [30_000, true]] as const) {

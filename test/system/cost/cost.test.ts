@@ -212,7 +212,7 @@ describe("a semaphore of 4 permits", () => {
 })
 
 describe("a read-write lock", () => {
-  it("G67, R22: A release admits a thousand readers in 16 calls, 64 readers per call", () =>
+  it("R22: A release admits a thousand readers in 16 calls, 64 readers per call", () =>
     withServices(4, async (services) => {
       const readers = 1_000
       /** The requests between the release of the writer and the entry of the last reader. */

@@ -101,7 +101,7 @@ describe.concurrent("latency", () => {
       atMost("latency: 12 in turn", took, rounds * 8 * ways[1])
     }))
 
-  test("G64: A waiter on a slow connection does not mistake latency for silence, and sends no extra commands", () =>
+  test("G9: A waiter on a slow connection does not mistake latency for silence, and sends no extra commands", () =>
     Effect.gen(function*() {
       const { direct, server } = yield* setup
       yield* direct.dlock.once("k", { ttl: "1 minute" })

@@ -159,7 +159,7 @@ describe.concurrent("half-open connections", () => {
       }))
   })
 
-  test("G9, G64: silent messages are noticed within 0.8 seconds, however rare the heartbeats are", () =>
+  test("G9: silent messages are noticed within 0.8 seconds, however rare the heartbeats are", () =>
     Effect.gen(function*() {
       const { dlock, messages, other } = yield* setup({ ttl: 30_000 })
       messages.stall()
