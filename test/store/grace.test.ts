@@ -1,6 +1,7 @@
 /** R42: what the scripts do for `graceAfterRestart`. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as Result from "effect/Result"
 import { randomUUID } from "node:crypto"
 import { slotOf, tagOf } from "../../src/internal/redis/driver/slots.js"
 import type { Identity } from "../../src/internal/redis/leases/watch.js"
@@ -203,6 +204,18 @@ describe("the evidence that a server has replaced another", () => {
     assert.isUndefined(replaced())
     redis.database.clear()
     assert.isUndefined(replaced(seen))
+  })
+
+  it("G117, R42: A refused `INFO` is no evidence, whichever call of the script it hits", () => {
+    for (const refused of [1, 2, 3, 4, 5]) {
+      const { ask, redis, replaced } = make()
+      const seen = ask(0)
+      let calls = 0
+      redis.guard = (name) => name === "INFO" && ++calls === refused ? "NOPERM" : undefined
+      Result.try(() => ask(0, seen))
+      redis.guard = () => undefined
+      assert.isUndefined(replaced(seen), `call ${refused}`)
+    }
   })
 
   it("G117, R42: A process that has watched another server is evidence, and even an idle one notes that for others", () => {

@@ -7,10 +7,8 @@
 --- text. In a quorum it also has one more key, that of the note (see age.lua).
 
 -- Whether this is still the watched server: the same process, which has not taken over from another primary since.
-function isWatchedServer(run, former, history)
-  local info = redis.pcall("INFO", "replication")
-  -- Renewals and releases must work if `INFO` is taken away. The next poll reports that.
-  if type(info) ~= "string" then return false end
+-- `info` is the reply to `INFO replication`.
+function isWatchedServer(info, run, former, history)
   -- No other primary has the same history. But it also changes when the first replica connects.
   if string.match(info, "master_replid:(%w+)") == history then return true end
   if string.match(call("INFO", "server"), "run_id:(%w+)") ~= run then return false end
@@ -34,7 +32,9 @@ knownGraceUntil = not hasGraceArgument and 0 or nil
 function findGraceUntil()
   local grace, watched, run, former, history, createdAt =
     string.match(ARGV[#ARGV], "^grace (%d+) (%d+) (%w*) (%w*) (%w*) (%S*)$")
-  local isKnown = run ~= "" and isWatchedServer(run, former, history)
+  -- Renewals and releases must work if `INFO` is taken away. The next poll reports that.
+  local info = run ~= "" and redis.pcall("INFO", "replication")
+  local isKnown = type(info) == "string" and isWatchedServer(info, run, former, history)
   -- In a quorum, this server can have lost its data without a restart, while the other servers still have theirs.
   if isKnown and createdAt ~= "" then isKnown = select(3, readNote(KEYS[#KEYS])) == createdAt end
   return now + grace - (isKnown and watched or 0)
