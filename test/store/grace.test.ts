@@ -233,6 +233,17 @@ describe("the evidence that a server has replaced another", () => {
     assert.strictEqual(replaced(second), 3_500)
   })
 
+  it("G82, R42: A clock that steps back to before the replacement costs only one more grace", () => {
+    const { about, ask, clock, replaced } = make()
+    ask(0)
+    Object.assign(about, restarted)
+    assert.strictEqual(replaced(), 3_000)
+    clock.millis -= 600_000
+    assert.strictEqual(replaced(), 0)
+    clock.millis += 500
+    assert.strictEqual(replaced(), 500)
+  })
+
   it("G117, R42: A server that was running while the process saw another one has replaced it only now", () => {
     const { about, ask, replaced } = make()
     const seen = ask(0)

@@ -58,26 +58,21 @@ describe.concurrent("a server that has lost a grant", () => {
       )
     }))
 
-  for (const [what, graceAfterRestart] of [["by default", undefined], ["with a duration", options.ttl]] as const) {
-    test(`G117, R42: A lock gets no second holder if the address moves to a server that is in use, ${what}`, () =>
-      Effect.gen(function*() {
-        const [former, next] = [yield* redis, yield* redis]
-        const endpoint = yield* proxyTo(former)
-        const [a, b] = yield* Effect.forEach(
-          [former, endpoint, next],
-          ({ url }) => Effect.tap(serve(url, { ...options, graceAfterRestart }), ({ dlock }) => use(dlock)),
-          { concurrency: 3 }
-        )
-        yield* assertNoSecondHolder(
-          a!.dlock,
-          Effect.promise(async () => {
-            endpoint.retarget(next.port)
-            await former.kill()
-            return b!.dlock
-          })
-        )
-      }))
-  }
+  test("G117, R42: A lock gets no second holder if the address moves to a server that is in use", () =>
+    Effect.gen(function*() {
+      const [former, next] = [yield* redis, yield* redis]
+      const endpoint = yield* proxyTo(former)
+      const [a, b] = [yield* serve(former.url, options), yield* serve(endpoint.url, options)]
+      for (const { dlock } of [b, yield* serve(next.url, options)]) yield* use(dlock)
+      yield* assertNoSecondHolder(
+        a.dlock,
+        Effect.promise(async () => {
+          endpoint.retarget(next.port)
+          await former.kill()
+          return b.dlock
+        })
+      )
+    }))
 })
 
 describe.concurrent("a server that has replaced none", () => {

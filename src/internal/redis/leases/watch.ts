@@ -101,7 +101,7 @@ export class Watch {
     const { grace } = this
     if (this.#isExempt) return 0
     if (!this.isKnown) return this.#millis
-    const since = grace.appliesTo === "Replacing" ? this.#replacedAt : Math.max(this.#watchedSince, this.#replacedAt)
+    const since = grace.appliesTo === "Replacing" ? this.#replacedAt : this.#watchedSince
     return since === -Infinity ? 0 : this.#millis - Math.floor(grace.now() - since)
   }
 
