@@ -206,15 +206,19 @@ describe("the evidence that a server has replaced another", () => {
     assert.isUndefined(replaced(seen))
   })
 
-  it("G117, R42: A refused `INFO` is no evidence, whichever call of the script it hits", () => {
-    for (const refused of [1, 2, 3, 4, 5]) {
-      const { ask, redis, replaced } = make()
-      const seen = ask(0)
-      let calls = 0
-      redis.guard = (name) => name === "INFO" && ++calls === refused ? "NOPERM" : undefined
-      Result.try(() => ask(0, seen))
-      redis.guard = () => undefined
-      assert.isUndefined(replaced(seen), `call ${refused}`)
+  it("G117, R42: A refused command neither makes evidence nor hides it, whichever call of the script it is", () => {
+    for (const isRestarted of [false, true]) {
+      for (let refused = 1; refused <= 20; refused++) {
+        const { about, ask, redis, replaced } = make()
+        const seen = ask(0)
+        if (isRestarted) Object.assign(about, restarted)
+        let calls = 0
+        redis.guard = () => ++calls === refused ? "NOPERM" : undefined
+        // After the restart, only the note has the evidence.
+        Result.try(() => ask(0, isRestarted ? unknown : seen))
+        redis.guard = () => undefined
+        assert.strictEqual(replaced(), isRestarted ? 3_000 : undefined, `call ${refused}`)
+      }
     }
   })
 

@@ -17,11 +17,16 @@ function isWatchedServer(info, run, former, history)
   return present == former or not string.find(present, "[^0]")
 end
 
+-- Empty if it is missing, or if the key has other data. A refusal fails the script, because it would hide evidence.
+function readNoteField(note, field)
+  local value = redis.pcall("HGET", note, field)
+  if type(value) == "table" and not string.find(value.err, "WRONGTYPE") then error(value.err) end
+  return type(value) == "string" and value or ""
+end
+
 -- Reads the note of age.lua: run, former, createdAt, and how long the server was watched. Other data is no note.
 function readNote(note)
-  local age = redis.pcall("HGET", note, "age")
-  if type(age) == "table" and not string.find(age.err, "WRONGTYPE") then error(age.err) end
-  return string.match(type(age) == "string" and age or "", "^(%w+) (%w+) (%d+) (%d+)$")
+  return string.match(readNoteField(note, "age"), "^(%w+) (%w+) (%d+) (%d+)$")
 end
 
 hasGraceArgument = string.find(ARGV[#ARGV], "^grace ")
