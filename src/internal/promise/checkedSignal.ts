@@ -2,6 +2,7 @@
  * Makes a job's signal read the clock whenever it is read (R23, monotonic clocks). No timer fires between steps that do
  * no asynchronous I/O, so their job would otherwise never hear that its lease has ended.
  */
+import * as Predicate from "effect/Predicate"
 import type { Run } from "./jobs.js"
 
 const runs = new WeakMap<AbortSignal, Run>()
@@ -36,8 +37,23 @@ const members = {
   throwIfAborted: { value: throwIfAborted, configurable: true, writable: true }
 }
 
+const observe = (signal: AbortSignal, run: Run): void => void runs.set(Object.defineProperties(signal, members), run)
+
 /** `check` aborts the signal if that is due. It is called only until the run has settled. */
 export const checkOnRead = (signal: AbortSignal, run: Run, check: () => void): void => {
   run.check = check
-  runs.set(Object.defineProperties(signal, members), run)
+  observe(signal, run)
+}
+
+/**
+ * Lets `wasFoundAborted` count the signals that `AbortSignal.any` has made of this one so far. Only a private field of
+ * Node lists them. Where it is missing, their job must throw, as the manual advises.
+ */
+export const observeDependents = (signal: AbortSignal, run: Run): void => {
+  const field = Object.getOwnPropertySymbols(signal).find(({ description }) => description === "kDependantSignals")
+  const refs: unknown = field && Reflect.get(signal, field)
+  for (const ref of Predicate.isIterable(refs) ? refs : []) {
+    const dependent: unknown = Predicate.hasProperty(ref, "deref") && Predicate.isFunction(ref.deref) && ref.deref()
+    if (dependent instanceof AbortSignal) observe(dependent, run)
+  }
 }

@@ -10,9 +10,10 @@ import type { Job } from "../cron/attempt.js"
 import { define } from "../cron/definition.js"
 import { logError, quoted } from "../diagnostics/log.js"
 import * as Key from "../port/key.js"
+import { onAbort } from "./abortListeners.js"
 import { closedError } from "./call.js"
 import type { Calls } from "./calls.js"
-import { checkOnRead, wasFoundAborted } from "./checkedSignal.js"
+import { checkOnRead, observeDependents, wasFoundAborted } from "./checkedSignal.js"
 import { bindJob, enclosingRuns, isAbort, Run } from "./jobs.js"
 import { refuseUnknownOfCron } from "./unknownOptions.js"
 
@@ -33,6 +34,7 @@ export const makeCron =
       run.cronSignal = signal
       // The attempt watches its lease, and aborts the signal itself.
       checkOnRead(signal, run, () => bound.env.engine.lossOf(bound.lease))
+      onAbort(signal, () => observeDependents(signal, run))
       // `close` then cancels the calls that this run still waits for.
       attempt.onAbandon = () => run.settle()
       attempt.isInstanceClosing = () => calls.isClosed

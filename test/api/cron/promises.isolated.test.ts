@@ -43,11 +43,19 @@ const steps = async (signal: AbortSignal) => {
   for (let i = 0; i < 5 && !signal.aborted; i++) await step()
 }
 
+const combined = (signal: AbortSignal) => AbortSignal.any([signal, new AbortController().signal])
+
 const finishing: Record<string, Job> = {
   "ignores its signal": () => step().then(step).then(step),
   "has checked its signal before its last step": async (signal) => {
     signal.throwIfAborted()
     await step().then(step).then(step)
+  },
+  "has checked a combined signal before its last step": async (signal) => {
+    const any = combined(signal)
+    any.throwIfAborted()
+    await step().then(step).then(step)
+    return any
   },
   "passes its signal to a lock, whose job finishes": (signal, locks) =>
     locks.withLock("inner", (lock) => steps(lock.signal), { signal })
@@ -56,6 +64,8 @@ const finishing: Record<string, Job> = {
 const unfinished: Record<string, Job> = {
   "throws": (signal) => once(signal, "abort").then(() => signal.throwIfAborted()),
   "finds its signal aborted and returns": steps,
+  "finds a combined signal aborted and returns": (signal) => steps(combined(signal)),
+  "finds a twice combined signal aborted and returns": (signal) => steps(combined(combined(signal))),
   "catches the error of a call with its signal": (signal, locks) =>
     once(signal, "abort").then(() => locks.withLock("inner", step, { signal })).catch(() => {}),
   "passes its signal on to a job that returns early": (signal, locks) =>
