@@ -2,6 +2,7 @@
  * Makes a job's signal read the clock whenever it is read (R23, monotonic clocks). No timer fires between steps that do
  * no asynchronous I/O, so their job would otherwise never hear that its lease has ended.
  */
+import { constVoid } from "effect/Function"
 import * as Predicate from "effect/Predicate"
 import type { Run } from "./jobs.js"
 
@@ -45,15 +46,18 @@ export const checkOnRead = (signal: AbortSignal, run: Run, check: () => void): v
   observe(signal, run)
 }
 
+/** Node reads `aborted` when a combined signal gets a listener. After the abort, that listener is never called anyway. */
+const noListeners = { addEventListener: { value: constVoid, configurable: true, writable: true } }
+
 /**
- * Lets `wasFoundAborted` count the signals that `AbortSignal.any` has made of this one so far. Only a private field of
- * Node lists them. Where it is missing, their job must throw, as the manual advises.
+ * Call it after the abort. It lets `wasFoundAborted` count the signals that `AbortSignal.any` has made of this one.
+ * Only a private field of Node lists them. Where that is missing, their job must throw, as the manual advises.
  */
 export const observeDependents = (signal: AbortSignal, run: Run): void => {
   const field = Object.getOwnPropertySymbols(signal).find(({ description }) => description === "kDependantSignals")
   const refs: unknown = field && Reflect.get(signal, field)
   for (const ref of Predicate.isIterable(refs) ? refs : []) {
     const dependent: unknown = Predicate.hasProperty(ref, "deref") && Predicate.isFunction(ref.deref) && ref.deref()
-    if (dependent instanceof AbortSignal) observe(dependent, run)
+    if (dependent instanceof AbortSignal) observe(Object.defineProperties(dependent, noListeners), run)
   }
 }

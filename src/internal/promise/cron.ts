@@ -10,7 +10,6 @@ import type { Job } from "../cron/attempt.js"
 import { define } from "../cron/definition.js"
 import { logError, quoted } from "../diagnostics/log.js"
 import * as Key from "../port/key.js"
-import { onAbort } from "./abortListeners.js"
 import { closedError } from "./call.js"
 import type { Calls } from "./calls.js"
 import { checkOnRead, observeDependents, wasFoundAborted } from "./checkedSignal.js"
@@ -34,7 +33,7 @@ export const makeCron =
       run.cronSignal = signal
       // The attempt watches its lease, and aborts the signal itself.
       checkOnRead(signal, run, () => bound.env.engine.lossOf(bound.lease))
-      onAbort(signal, () => observeDependents(signal, run))
+      attempt.onAborted = () => observeDependents(signal, run)
       // `close` then cancels the calls that this run still waits for.
       attempt.onAbandon = () => run.settle()
       attempt.isInstanceClosing = () => calls.isClosed

@@ -2,7 +2,7 @@
 import { afterEach, assert, beforeEach, it, vi } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import { once } from "node:events"
+import { getEventListeners, once } from "node:events"
 import { Dlock, DlockPromise } from "../../../src/index.js"
 import { plainCron } from "../../support/plainCron.js"
 
@@ -57,6 +57,12 @@ const finishing: Record<string, Job> = {
     await step().then(step).then(step)
     return any
   },
+  "listens to a combined signal only after the abort": async (signal) => {
+    const any = combined(signal)
+    await step().then(step)
+    any.addEventListener("abort", () => {})
+    await step()
+  },
   "passes its signal to a lock, whose job finishes": (signal, locks) =>
     locks.withLock("inner", (lock) => steps(lock.signal), { signal })
 }
@@ -90,6 +96,15 @@ for (const [jobs, isDone] of [[finishing, true], [unfinished, false]] as const) 
     }
   )
 }
+
+it("A job's signal has no listeners, because Node 20 warns about the eleventh", async () => {
+  const { locks } = setup()
+  const counts: Array<number> = []
+  locks.cron("k", each, ({ signal }) => counts.push(getEventListeners(signal, "abort").length), plainCron)
+  await pass(61)
+  await locks.close()
+  assert.deepStrictEqual(counts, [0])
+})
 
 it("R72: A job that returns early after `maxRun` has not succeeded", async () => {
   const { lines, locks } = setup()
