@@ -1,7 +1,7 @@
 import { DlockPromise } from "effect-dlock"
 
-/** Also looks inside a `SuppressedError`, by its fields, because older versions of Node do not have that class. */
+/** Also looks inside a `SuppressedError`, in which `await using` wraps two errors. */
 export const isLockLost = (error: unknown): boolean =>
-  error instanceof Error && "error" in error && "suppressed" in error
+  error instanceof SuppressedError
     ? isLockLost(error.error) || isLockLost(error.suppressed)
     : error instanceof DlockPromise.LockLostError

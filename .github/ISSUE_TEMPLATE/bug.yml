@@ -20,7 +20,7 @@ body:
     attributes:
       label: Versions
       description: Of effect-dlock, effect, ioredis, Node, and Redis or Valkey
-      placeholder: effect-dlock 4.0.0, effect 4.1.0, ioredis 6.0.0, Node 24, Redis 7.4
+      placeholder: effect-dlock 4.0.0, effect 4.1.0, ioredis 6.0.0, Node 26, Redis 7.4
     validations:
       required: true
   - type: dropdown

@@ -19,7 +19,7 @@ jobs:
       - run: git fetch --depth=1 origin "$(grep -oE '[0-9a-f]{40}' test/released/previous.ts)"
       - uses: actions/setup-node@v4
         with:
-          node-version: 24
+          node-version: 26
       - run: sudo apt-get update && sudo apt-get install -y redis-server lua-check supervisor haproxy
       - name: Update the lockfiles
         run: |

@@ -47,7 +47,7 @@ const { useDefineForClassFields } = ts.readConfigFile(path.join(root, "tsconfig.
   .compilerOptions
 
 const compilerOptions = {
-  target: ts.ScriptTarget.ES2022,
+  target: ts.ScriptTarget.ES2025,
   module: ts.ModuleKind.ESNext,
   verbatimModuleSyntax: true,
   useDefineForClassFields

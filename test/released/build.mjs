@@ -50,7 +50,7 @@ await buildOnce(folder, async (checkout) => {
       bundle: true,
       format: "esm",
       platform: "node",
-      target: "node20",
+      target: "node26",
       plugins: [{ name: "edition", setup: ({ onResolve }) => onResolve({ filter: /^[^./]/ }, resolvers[major]) }],
       ...options
     })

@@ -329,7 +329,7 @@ describe("lock scripts that stop half-way, and evicted keys", () => {
         yield* Effect.promise(() => client.sadd(world.ears, "ear"))
         let refusals = 0
         const isOver = enoughAfter(20_000, () => refusals > 20)
-        const walks = FastCheck.asyncProperty(
+        const walks = FastCheck.property(
           FastCheck.integer({ min: 1, max: 3 }),
           FastCheck.array(step, { minLength: 10, maxLength: 40 }),
           async (limit, steps) => {

@@ -129,13 +129,15 @@ describe("the keys of a lock on random walks", () => {
     Effect.gen(function*() {
       const process: RedisProcess = yield* connectRedis(redisUrl())
       const steps = FastCheck.array(step, { minLength: 10, maxLength: 60 })
-      const walk = FastCheck.asyncProperty(steps, async (steps) => {
+      const walk = FastCheck.property(steps, async (steps) => {
         const a = new Client(process, randomUUID())
         for (const one of steps) {
           await Effect.runPromise(take(a, process.client, one))
           await checkInvariants(process.client, a.key)
         }
       })
-      yield* Effect.promise(() => FastCheck.assert(walk, { numRuns: 100, interruptAfterTimeLimit: 15_000 }))
+      yield* Effect.promise(() =>
+        FastCheck.assert(walk, { numRuns: 100, plugins: [FastCheck.interruptAfterTimeLimit(15_000)] })
+      )
     }))
 })

@@ -26,7 +26,7 @@ describe("locks in memory and on Redis", () => {
         const seen = new Map<string, number>()
         const isOver = enoughAfter(25_000, () => usual.every((what) => seen.has(what)))
         const all = walks({ keys: 2, times: [30_000, 60_000, 120_000], sleeps: 0, steps: 30 })
-        const property = FastCheck.asyncProperty(all, async ([commands = []]) => {
+        const property = FastCheck.property(all, async ([commands = []]) => {
           if (isOver()) return
           const walker = new Walker(seen)
           await Effect.runPromise(
@@ -48,7 +48,7 @@ describe("locks in memory and on Redis", () => {
       const all = walks({ keys: 5, times: [short, short, 60_000], sleeps: 2, steps: 50 })
       let whole = 0
       const isOver = enoughAfter(15_000, () => whole > 0)
-      const property = FastCheck.asyncProperty(all, async (parts) => {
+      const property = FastCheck.property(all, async (parts) => {
         if (isOver()) return
         const walker = new Walker(seen)
         // A walk that was discarded after a difference has left its last messages behind.

@@ -43,7 +43,7 @@ end
 return all`
 
 export const token = FastCheck.nat(7)
-export const millis = FastCheck.constantFrom(50, 1_000, 30_000)
+export const millis = FastCheck.constantFrom<number>(50, 1_000, 30_000)
 /** 0: nothing is refused. */
 export const refusedAt = (max: number) =>
   FastCheck.oneof(

@@ -61,7 +61,7 @@ export const bundle = (
     splitting: true,
     format: "esm",
     platform: "node",
-    target: "node20",
+    target: "node26",
     packages: "external",
     plugins: edition === "3" ? [...plugins, esbuildPlugin] : [...plugins],
     ...process.env["IOREDIS"] === "5" ? { alias: { ioredis: "ioredis5" } } : {},

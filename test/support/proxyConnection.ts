@@ -125,10 +125,10 @@ export class Connection {
     const rate = () => Math.min(...this.mine().map((rule) => rule.bytesPerSecond))
     this.up = new Flow(client, server, () => this.isDead || this.mine().some((rule) => rule.holdsUp), delay, rate)
     this.down = new Flow(server, client, () => this.isDead || this.mine().some((rule) => rule.holdsDown), delay, rate)
-    client.on("data", (chunk) => this.onRequest(chunk))
+    client.on("data", (chunk: Buffer) => this.onRequest(chunk))
     client.on("end", () => this.onClientGone("end"))
     client.on("close", () => this.onClientGone(client.readableEnded ? "destroy" : "reset"))
-    server.on("data", (chunk) => this.onReply(chunk))
+    server.on("data", (chunk: Buffer) => this.onReply(chunk))
     server.on("end", () => this.down.push("end"))
     server.on("close", () => this.down.push(server.readableEnded ? "destroy" : "reset"))
     for (const socket of [client, server]) {

@@ -1,4 +1,4 @@
-/** Many calls can share one signal, such as that of a shutdown, and Node warns about its eleventh listener. */
+/** Many calls can share one signal, such as that of a shutdown, and Node searches all its listeners to add or remove one. */
 const relays = new WeakMap<AbortSignal, { readonly listeners: Set<() => void>; readonly callAll: () => void }>()
 
 /** Calls the listener when the signal is aborted. Returns a function that removes it. */

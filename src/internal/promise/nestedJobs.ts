@@ -38,7 +38,7 @@ const onLossOf = (run: Run, stop: Stop): (() => void) | undefined => {
 const onMaxRunOf = ({ cronSignal: signal }: Run, stop: Stop): (() => void) | undefined =>
   signal && onAbort(signal, () => signal.reason.name === "TimeoutError" && stop(signal.reason))
 
-/** For `abortJob: true`. Not `AbortSignal.any`, which leaks on Node 20 and 22 if the outer signal lives long. */
+/** For `abortJob: true`. */
 export const abortedBy = <A>(signal: AbortSignal, start: StartJob<A>): StartJob<A> => (job) => {
   const abort = () => job.abort(signal.reason)
   if (signal.aborted) abort()

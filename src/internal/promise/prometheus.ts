@@ -2,7 +2,6 @@
 import * as Edition from "#edition"
 import * as Effect from "effect/Effect"
 import { metrics } from "../diagnostics/telemetry.js"
-import { groupBy } from "../util/values.js"
 
 /** The label of a singleton is a key of the user. */
 const escaped = (text: string): string => text.replace(/[\\"]/g, "\\$&").replaceAll("\n", "\\n")
@@ -25,7 +24,7 @@ export const text: Effect.Effect<string> = Effect.suspend(() => {
   // Creates the series, in case no service has been built yet.
   metrics()
   return Effect.map(Edition.allSeries, (all) => {
-    const families = groupBy(all.filter(({ name }) => name.startsWith("dlock_")), ({ name }) => name)
+    const families = Map.groupBy(all.filter(({ name }) => name.startsWith("dlock_")), ({ name }) => name)
     const lines = [...families.values()].flat().flatMap((series) => {
       const { help, name, state } = series
       const header = families.get(name)?.[0] === series

@@ -7,18 +7,6 @@ export const lazy = <A extends object | string>(make: () => A): () => A => {
   return () => made ??= make()
 }
 
-/** Groups items in their order. Node 20 lacks `Map.groupBy`. */
-export const groupBy = <A, K>(items: Iterable<A>, keyOf: (item: A) => K): Map<K, Array<A>> => {
-  const groups = new Map<K, Array<A>>()
-  for (const item of items) {
-    const key = keyOf(item)
-    const group = groups.get(key)
-    if (group === undefined) groups.set(key, [item])
-    else group.push(item)
-  }
-  return groups
-}
-
 /** Leaves out the options that are `undefined`, so that they do not override a default in a spread. */
 export const withoutUndefined = <O extends object>(options: O | undefined): Partial<O> =>
   // SAFETY: these are some of the entries of O.

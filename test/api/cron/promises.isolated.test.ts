@@ -2,7 +2,7 @@
 import { afterEach, assert, beforeEach, it, vi } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import { getEventListeners, once } from "node:events"
+import { once } from "node:events"
 import { Dlock, DlockPromise } from "../../../src/index.js"
 import { plainCron } from "../../support/plainCron.js"
 
@@ -45,7 +45,7 @@ const steps = async (signal: AbortSignal) => {
 
 const combined = (signal: AbortSignal) => AbortSignal.any([signal, new AbortController().signal])
 
-/** Node 24.21, for one, does not. It reads the source of a combined signal itself, which looks like a check by the job. */
+/** A Node that does not reads the source of a combined signal itself, which looks like a check by the job. */
 const listsDependents = (): boolean => {
   const { signal } = new AbortController()
   combined(signal)
@@ -106,15 +106,6 @@ for (const [jobs, isDone] of [[finishing, true], [unfinished, false]] as const) 
     }
   )
 }
-
-it("A job's signal has no listeners, because Node 20 warns about the eleventh", async () => {
-  const { locks } = setup()
-  const counts: Array<number> = []
-  locks.cron("k", each, ({ signal }) => counts.push(getEventListeners(signal, "abort").length), plainCron)
-  await pass(61)
-  await locks.close()
-  assert.deepStrictEqual(counts, [0])
-})
 
 it("R72: A job that returns early after `maxRun` has not succeeded", async () => {
   const { lines, locks } = setup()

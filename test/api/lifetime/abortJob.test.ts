@@ -173,7 +173,6 @@ describe("the warning about work that is still running", () => {
   }
 })
 
-// On Node 20, a timeout that only `AbortSignal.any` refers to is lost in a garbage collection.
 it("A timeout that nothing else refers to ends the call, even after a garbage collection", async () => {
   await using locks = DlockPromise.make(Dlock.layerMemory)
   const call = locks.withLock("k", async ({ signal }) => {

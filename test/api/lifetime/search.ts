@@ -109,7 +109,7 @@ export const search = <A>(
   it(title, async () => {
     const [end, first] = [performance.now() + millis, FastCheck.readConfigureGlobal().seed ?? 1]
     let seed = first
-    do await FastCheck.assert(FastCheck.asyncProperty(cases, play), { numRuns, seed: seed++ })
+    do await FastCheck.assert(FastCheck.property(cases, play), { numRuns, seed: seed++ })
     while (performance.now() < end)
     if (millis > 0) process.stdout.write(`${title}: ${(seed - first) * numRuns} cases\n`)
   }, millis + 120_000)

@@ -57,7 +57,7 @@ describe("the locks of a scope", () => {
   it.effect("A scope finds a lock while it holds it, and not afterwards", () =>
     Effect.promise(() =>
       FastCheck.assert(
-        FastCheck.asyncProperty(
+        FastCheck.property(
           FastCheck.array(
             FastCheck.record({
               takes: FastCheck.integer({ min: 0, max: 80 }),

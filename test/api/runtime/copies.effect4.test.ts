@@ -13,7 +13,7 @@ const { outputFiles } = await build({
   entryPoints: [fileURLToPath(new URL("copy.ts", import.meta.url))],
   bundle: true,
   platform: "node",
-  target: "node20",
+  target: "node26",
   external: ["ioredis"],
   write: false,
   logLevel: "error"

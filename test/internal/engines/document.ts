@@ -11,18 +11,19 @@ const moveOf = (
   detail = ""
 ) => ({ from: before._tag, event: event._tag + detail, to: after._tag })
 
-const leases = () => sample(Leases.walk).flatMap((walk) => Leases.follow(walk).map((move) => moveOf(move)))
+const leases = async () =>
+  (await sample(Leases.walk)).flatMap((walk) => Leases.follow(walk).map((move) => moveOf(move)))
 
-const flights = () =>
-  sample(Flights.walk).flatMap((walk) =>
+const flights = async () =>
+  (await sample(Flights.walk)).flatMap((walk) =>
     Flights.follow(walk).moves.map((move) =>
       moveOf(move, move.event._tag === "Answered" ? ` ${move.event.answer._tag}` : "")
     )
   )
 
 /** What is in each file, and what should be. */
-export const read = () => {
-  const [ofLeases, ofFlights] = [leases(), flights()]
+export const read = async () => {
+  const [ofLeases, ofFlights] = [await leases(), await flights()]
   const document = generated(
     "docs/internals/protocol/process.md",
     (name) => name === "leases" ? table(Leases.states, ofLeases) : table(Flights.states, ofFlights)
@@ -39,5 +40,5 @@ export const read = () => {
 }
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
-  for (const { file, right } of read()) fs.writeFileSync(file, right)
+  for (const { file, right } of await read()) fs.writeFileSync(file, right)
 }

@@ -12,8 +12,8 @@ export interface Move {
 }
 
 /** The sample is the same on every run. */
-export const sample = <A>(walks: FastCheck.Arbitrary<A>): ReadonlyArray<A> =>
-  FastCheck.sample(walks, { numRuns: 20_000, seed: 1 })
+export const sample = <A>(walks: FastCheck.Arbitrary<A>): Promise<ReadonlyArray<A>> =>
+  FastCheck.sample(walks, { numRuns: 30_000, seed: 1 })
 
 /** Longer lists are in the table. */
 const label = (events: ReadonlySet<string>): string =>

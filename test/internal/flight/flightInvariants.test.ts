@@ -6,8 +6,8 @@ import type { FlightWalk } from "./flightWalks.js"
 import { follow, states, walk } from "./flightWalks.js"
 
 const always = (name: string, check: (walk: FlightWalk) => void) =>
-  it(name, () => {
-    FastCheck.assert(FastCheck.property(walk, (one) => check(follow(one))), { numRuns: 5_000 })
+  it(name, async () => {
+    await FastCheck.assert(FastCheck.property(walk, (one) => check(follow(one))), { numRuns: 5_000 })
   })
 
 const actionsOf = ({ moves, opening }: FlightWalk): ReadonlyArray<FlightAction> => [

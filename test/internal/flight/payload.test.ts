@@ -38,11 +38,11 @@ describe("the stored bytes", () => {
     assert.equal(String(read(`["tagged",["Date",null]]`)), "Invalid Date")
   })
 
-  it("JSON has no tags, even if it looks like a type that has one", () => {
+  it("JSON has no tags, even if it looks like a type that has one", async () => {
     const lookalikes = [["Date", 0], { a: undefined }, runInNewContext("new (class Map { zoom = 1 })")]
     const isUntagged = (value: unknown) => assert.equal(write(value), JSON.stringify(["success", value]))
     lookalikes.forEach(isUntagged)
-    FastCheck.assert(FastCheck.property(FastCheck.jsonValue(), isUntagged))
+    await FastCheck.assert(FastCheck.property(FastCheck.jsonValue(), isUntagged))
   })
 
   it("Only a view's own bytes are stored, and they arrive outside the pool of buffers", () => {
@@ -158,21 +158,21 @@ describe("generated values", () => {
   const storable = around(around(around(leaf)))
   const runs = { numRuns: 300 }
 
-  it("A value arrives equal, and so does its copy", () => {
+  it("A value arrives equal, and so does its copy", async () => {
     const arrives = (value: unknown) => {
       const got = read(write(value))
       for (const one of [got, copyOf(got)]) assert.deepEqual(one, value)
     }
-    FastCheck.assert(FastCheck.property(storable, arrives), runs)
+    await FastCheck.assert(FastCheck.property(storable, arrives), runs)
   })
 
-  it("A value is rejected wherever it contains something else", () => {
+  it("A value is rejected wherever it contains something else", async () => {
     const other = FastCheck.constantFrom<unknown>(/a/, Symbol(), () => 1, Array(1), new Int8Array(1))
     const pair = FastCheck.tuple(storable, around(around(other)))
-    FastCheck.assert(FastCheck.property(pair, (value) => reasonOf(read(write(value))) === "Encode"), runs)
+    await FastCheck.assert(FastCheck.property(pair, (value) => reasonOf(read(write(value))) === "Encode"), runs)
   })
 
-  it("A damaged payload gives `Decode` or a storable value, and never a defect", () => {
+  it("A damaged payload gives `Decode` or a storable value, and never a defect", async () => {
     const damage = FastCheck.constantFrom("", "1", "\"", ",1", "[", "]")
     const isRead = (value: unknown, place: number, text: string) => {
       const whole = write([at, at, value])
@@ -182,6 +182,6 @@ describe("generated values", () => {
       if (got instanceof FanoutError) assert.equal(got.reason, "Decode")
       else assert.ok(Payload.isSuccess(write(got)))
     }
-    FastCheck.assert(FastCheck.property(storable, FastCheck.nat(), damage, isRead), runs)
+    await FastCheck.assert(FastCheck.property(storable, FastCheck.nat(), damage, isRead), runs)
   })
 })

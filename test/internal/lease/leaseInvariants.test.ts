@@ -5,8 +5,8 @@ import type { LeaseMove } from "./leaseWalks.js"
 import { follow, states, walk } from "./leaseWalks.js"
 
 const always = (name: string, check: (moves: ReadonlyArray<LeaseMove>) => void) =>
-  it(name, () => {
-    FastCheck.assert(FastCheck.property(walk, (one) => check(follow(one))), { numRuns: 3_000 })
+  it(name, async () => {
+    await FastCheck.assert(FastCheck.property(walk, (one) => check(follow(one))), { numRuns: 3_000 })
   })
 
 describe("the lease machine on random walks", () => {

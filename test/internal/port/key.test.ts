@@ -52,7 +52,7 @@ const legal = [
 const nasty = FastCheck.array(
   FastCheck.oneof(
     FastCheck.constantFrom("{", "}", "%", "=", ":", "{}", "%7B", "%25", "lock", "fence", "\0", "\n", "🎈", "a"),
-    FastCheck.fullUnicodeString({ maxLength: 3 })
+    FastCheck.string({ unit: "binary", maxLength: 3 })
   ),
   { maxLength: 8 }
 ).map((parts) => parts.join(""))
@@ -101,9 +101,11 @@ describe("the check of a key", () => {
     })
   }
 
+  const codeUnits = FastCheck.string({ unit: FastCheck.nat(0xffff).map((code) => String.fromCharCode(code)) })
+
   it("A key is accepted exactly if Redis returns it unchanged, and it has 1 to 1024 bytes", () =>
     FastCheck.assert(FastCheck.property(
-      FastCheck.oneof(FastCheck.string16bits(), FastCheck.fullUnicodeString({ minLength: 200, maxLength: 600 }), nasty),
+      FastCheck.oneof(codeUnits, FastCheck.string({ unit: "binary", minLength: 200, maxLength: 600 }), nasty),
       (key) => {
         const bytes = Buffer.from(key)
         const fits = bytes.length >= 1 && bytes.length <= 1024 && bytes.toString() === key
@@ -113,11 +115,13 @@ describe("the check of a key", () => {
 })
 
 describe("the encoding of a key", () => {
-  it("`decodeKey` reverses `encodeKey`", () => {
+  it("`decodeKey` reverses `encodeKey`", async () => {
     for (const key of legal) assert.strictEqual(Key.decodeKey(Key.encodeKey(key)), key)
-    FastCheck.assert(FastCheck.property(FastCheck.oneof(nastyKey, FastCheck.fullUnicodeString()), (key) => {
-      assert.strictEqual(Key.decodeKey(Key.encodeKey(key)), key)
-    }))
+    await FastCheck.assert(
+      FastCheck.property(FastCheck.oneof(nastyKey, FastCheck.string({ unit: "binary" })), (key) => {
+        assert.strictEqual(Key.decodeKey(Key.encodeKey(key)), key)
+      })
+    )
   })
 
   it("A key keeps its own hash tag", () => {
@@ -178,10 +182,10 @@ describe("the name of a lock", () => {
     ))
 })
 
-it("R20: Keys are ordered by their bytes in UTF-8, as the released version orders them", () => {
+it("R20: Keys are ordered by their bytes in UTF-8, as the released version orders them", async () => {
   const unit = FastCheck.constantFrom("a", "~", "{", "}", "é", "\uFF21", "🎈", "🎉", "😀")
   const bytesOf = (key: string) => Buffer.from(Key.encodeKey(key))
-  FastCheck.assert(
+  await FastCheck.assert(
     FastCheck.property(FastCheck.uniqueArray(FastCheck.string({ unit, minLength: 1, maxLength: 4 })), (keys) => {
       assert.deepStrictEqual(Key.inOrder(keys), keys.toSorted((a, b) => Buffer.compare(bytesOf(a), bytesOf(b))))
     }),

@@ -126,5 +126,5 @@ const main = Effect.gen(function*() {
 void Effect.runPromise(main).then((exit) => {
   // An exit without errors means that the parent's "stop" interrupted the process.
   send({ type: "closed", errors: Exit.isFailure(exit) ? Edition.errorsIn(exit.cause).map(String) : [] })
-  process.disconnect()
+  process.disconnect?.()
 })

@@ -95,7 +95,7 @@ class Walk extends Stage {
         this.giveUp(replaces)
         const input = {
           ...{ flight, token, ttlMillis: one.ttl, notAfter, inbox: "ear", replaces, keepMillis: one.keep },
-          ...{ rejects: replaces, metadata: "who" }
+          ...{ acceptsFailure: false, rejects: replaces, metadata: "who" }
         }
         const reply = await this.run(Flights.join, input, one.refusedAt)
         if (reply) this.onAnswer(token, reply[1])
@@ -188,7 +188,7 @@ describe("flight scripts that stop half-way, and evicted keys", () => {
         yield* Effect.promise(() => client.sadd(world.ears, "ear"))
         let refusals = 0
         const isOver = enoughAfter(20_000, () => refusals > 20)
-        const walks = FastCheck.asyncProperty(
+        const walks = FastCheck.property(
           FastCheck.array(step, { minLength: 10, maxLength: 40 }),
           async (steps) => {
             if (isOver()) return

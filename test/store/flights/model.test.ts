@@ -143,7 +143,7 @@ describe("flights in memory and on Redis", () => {
       const left = yield* makeSide(redis(redisUrl()))
       const right = yield* makeSide(memory)
       const seen = new Map<string, number>()
-      const property = FastCheck.asyncProperty(
+      const property = FastCheck.property(
         FastCheck.array(step, { minLength: 5, maxLength: 50, size: "max" }),
         (steps) => {
           const id = randomUUID()

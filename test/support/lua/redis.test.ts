@@ -77,7 +77,7 @@ describe("the Redis in memory", () => {
     () =>
       Effect.gen(function*() {
         const client = yield* openClient((yield* redisWith()).url)
-        const walk = FastCheck.asyncProperty(
+        const walk = FastCheck.property(
           FastCheck.array(FastCheck.tuple(command, FastCheck.constantFrom("call", "pcall")), {
             maxLength: 60,
             size: "max"
@@ -94,7 +94,9 @@ describe("the Redis in memory", () => {
             await same(keys, client, fake)
           }
         )
-        yield* Effect.promise(() => FastCheck.assert(walk, { numRuns: 150, interruptAfterTimeLimit: 10_000 }))
+        yield* Effect.promise(() =>
+          FastCheck.assert(walk, { numRuns: 150, plugins: [FastCheck.interruptAfterTimeLimit(10_000)] })
+        )
       }),
     30_000
   )

@@ -36,7 +36,7 @@ const flightKeys = (n: number): Lua.FlightKeys => {
 const allKeys = [0, 1].flatMap((n) => [...lockKeys(n), ...flightKeys(n)])
 
 const token = FastCheck.integer({ min: 0, max: 4 }).map((n) => `T${n}`)
-const one = FastCheck.constantFrom(0, 0, 0, 1)
+const one = FastCheck.constantFrom<number>(0, 0, 0, 1)
 const millis = FastCheck.constantFrom(50, 1_000, 30_000, 30_000)
 const few = FastCheck.integer({ min: 1, max: 3 })
 const subscribed = FastCheck.boolean()
@@ -75,7 +75,7 @@ const step = FastCheck.oneof(
       token,
       locks: FastCheck.oneof({ weight: 6, arbitrary: one.map((n) => [n]) }, {
         weight: 1,
-        arbitrary: FastCheck.constant([0, 1])
+        arbitrary: FastCheck.constant<Array<number>>([0, 1])
       }),
       wait: FastCheck.boolean(),
       permits: FastCheck.oneof({ weight: 3, arbitrary: FastCheck.constant(1) }, { weight: 1, arbitrary: few }),
@@ -208,7 +208,8 @@ const step = FastCheck.oneof(
       keepMillis: FastCheck.constantFrom(1, 60_000),
       staleMillis: FastCheck.constantFrom(0, 60_000),
       maxAgeMillis: FastCheck.constantFrom(1, 120_000),
-      acceptsFailure: FastCheck.boolean()
+      acceptsFailure: FastCheck.boolean(),
+      knownRun: FastCheck.oneof(FastCheck.constant(""), token)
     }).map((given) => () => given)
   ),
   script(1, Lua.refuse, FastCheck.record({ flight: one.map(flightKeys), token }).map((given) => () => given)),
@@ -342,7 +343,7 @@ describe("the shipped scripts on the Redis in memory", () => {
         ]
         const isOver = enoughAfter(8_000, () => missing().length === 0)
         const traces = FastCheck.array(step, { minLength: 20, maxLength: 60 })
-        const property = FastCheck.asyncProperty(traces, async (steps) => {
+        const property = FastCheck.property(traces, async (steps) => {
           if (isOver()) return
           await admin.pipeline().flushall().sadd(ears, "ear").exec()
           const trace = new Trace(admin, client, shas, seen)

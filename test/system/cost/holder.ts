@@ -60,4 +60,4 @@ process.send!({ type: "report", report })
 process.exitCode = 0
 await runtime.runPromise(Scope.close(held, Exit.void))
 await runtime.dispose()
-process.disconnect()
+process.disconnect?.()

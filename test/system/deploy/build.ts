@@ -119,7 +119,7 @@ const bundle = async (program: Program, outfile: string, { plugins = [], ...opti
     outfile,
     bundle: true,
     platform: "node",
-    target: "node20",
+    target: "node26",
     packages: "external",
     plugins: [editing(files), ...plugins],
     logLevel: "warning",

@@ -155,4 +155,4 @@ const main = Effect.gen(function*() {
   }
 })
 await Effect.runPromise(crowd.watch(TestEdition.silent(Effect.scoped(main))))
-process.disconnect()
+process.disconnect?.()

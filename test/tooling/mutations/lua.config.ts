@@ -10,6 +10,7 @@ export default defineConfig({
     ...test,
     globalSetup: ["./test/support/globalSetup.ts"],
     // Only the mutated file and the generated scripts differ from one run to the next.
-    experimental: { fsModuleCache: true, fsModuleCachePath: ".modules" }
+    fsModuleCache: true,
+    fsModuleCachePath: ".modules"
   }
 })

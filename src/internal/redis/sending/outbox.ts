@@ -4,7 +4,6 @@
  */
 import { hashTagOf } from "../../port/key.js"
 import { afterTurn, inMicrotask } from "../../runtime/eventLoop.js"
-import { groupBy } from "../../util/values.js"
 import type { Carrier } from "../connection/call.js"
 import type { BatchKind, BatchReply } from "./batch.js"
 import { FlushPolicy } from "./flushPolicy.js"
@@ -64,7 +63,11 @@ export class Outbox implements BatchOwner {
     this.size = 0
     this.policy.onFlush()
     // The requests for one lock or flight have the same hash tag, so they stay in order.
-    for (const group of this.options.server.separatesHashTags ? groupBy(queue, hashTagOfMember).values() : [queue]) {
+    for (
+      const group of this.options.server.separatesHashTags
+        ? Map.groupBy(queue, hashTagOfMember).values()
+        : [queue]
+    ) {
       if (this.policy.isWorthBatching(group.length)) this.sendBatch(group)
       else for (const member of group) this.sendAlone(member)
     }

@@ -66,7 +66,7 @@ describe("a url", () => {
     ["unix://run/r.sock", "absolute path"]
   ])("%s is refused with the words %s", (url, words) => assert.throws(() => destinationOf(url, {}), TypeError, words))
 
-  it("with any password that is not encoded either keeps the password whole, or is refused without quoting it", () => {
+  it("with any password that is not encoded either keeps the password whole, or is refused without quoting it", async () => {
     const piece = FastCheck.constantFrom(secret, "1", ..."@#/?:&=,%[] \\")
     const password = FastCheck.array(piece, { minLength: 1, maxLength: 6 }).map((pieces) => pieces.join(""))
     const form = FastCheck.constantFrom(
@@ -85,7 +85,7 @@ describe("a url", () => {
       }
       assert.strictEqual(found.options.password, decodeURIComponent(password))
     }
-    FastCheck.assert(FastCheck.property(form, password, isKept), { seed: 1, numRuns: 5_000 })
+    await FastCheck.assert(FastCheck.property(form, password, isKept), { seed: 1, numRuns: 5_000 })
   })
 })
 

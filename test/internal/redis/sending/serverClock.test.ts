@@ -4,14 +4,14 @@ import { makeServerClock } from "../../../../src/internal/redis/sending/serverCl
 import * as FastCheck from "../../../support/fastCheck.js"
 
 describe("the server's clock as a process knows it", () => {
-  it("The estimate is never behind the server's clock, and as exact as the best reply", () => {
+  it("The estimate is never behind the server's clock, and as exact as the best reply", async () => {
     const reply = FastCheck.record({
       pause: FastCheck.integer({ min: 0, max: 5_000 }),
       there: FastCheck.integer({ min: 0, max: 400 }),
       back: FastCheck.integer({ min: 0, max: 400 })
     })
     const replies = FastCheck.array(reply, { minLength: 1, maxLength: 30 })
-    FastCheck.assert(
+    await FastCheck.assert(
       FastCheck.property(
         replies,
         FastCheck.double({ min: 0.992, max: 1.008, noNaN: true }),
