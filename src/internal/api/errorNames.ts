@@ -38,13 +38,18 @@ export const toSharedError = (operation: string) => (error: BackendError): Backe
 const mapErrors =
   (rename: (error: BackendError) => BackendError) =>
   <A, E, R>(effect: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
-    Effect.catchCause(effect, (cause) => {
-      // SAFETY: if a `BackendError` is one of the errors, so is any other.
-      const renamed = Cause.map(cause, (error) =>
-        error instanceof BackendError ? rename(error) as E & BackendError : error)
-      showFrames(renamed, "")
-      return Effect.failCause(renamed)
-    })
+    // If an interruption skips a handler, Effect 4 drops the errors that it would have got.
+    Effect.uninterruptibleMask((restore) =>
+      Effect.catchCause(restore(effect), (cause) => {
+        // SAFETY: if a `BackendError` is one of the errors, so is any other.
+        const renamed = Cause.map(
+          cause,
+          (error) => error instanceof BackendError ? rename(error) as E & BackendError : error
+        )
+        showFrames(renamed, "")
+        return Effect.failCause(renamed)
+      })
+    )
 
 export const withErrorsNamed = (operation: string) => mapErrors((error) => toPublicError(operation, error))
 

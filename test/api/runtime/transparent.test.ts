@@ -43,7 +43,7 @@ const play = (steps: ReadonlyArray<Step>, interruptAt: number, locked: (body: Pr
     const observe = (what: string): Effect.Effect<void> =>
       Effect.gen(function*() {
         const state = [yield* TestEdition.logAnnotations, yield* TestEdition.fiberLocal.get]
-        const at = (yield* Clock.currentTimeMillis) - start
+        const at = ((yield* Clock.currentTimeMillis) - start).toFixed(3)
         seen.push(
           `${what} at ${at} ${JSON.stringify(state)} ${(yield* currentFiber) === main ? "in main" : "in a fork"}`
         )
@@ -102,7 +102,12 @@ const play = (steps: ReadonlyArray<Step>, interruptAt: number, locked: (body: Pr
     ]
   })
 
-const programs = FastCheck.sample(FastCheck.tuple(stepsOf(3), FastCheck.integer({ min: 1, max: 60_000 })), 400)
+const failsWhileInterrupted: ReadonlyArray<Step> = [{ in: "uninterruptible", steps: ["interruptSelf", "fail"] }]
+
+const programs = [
+  [failsWhileInterrupted, 1_000] as const,
+  ...await FastCheck.sample(FastCheck.tuple(stepsOf(3), FastCheck.integer({ min: 1, max: 60_000 })), { numRuns: 400 })
+]
 
 for (const traced of [false, true]) {
   it.effect(`G77: \`withLock\` is transparent for forks, scopes, references and interruption, traced: ${traced}`, () =>
