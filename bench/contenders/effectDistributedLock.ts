@@ -31,7 +31,7 @@ interface Library {
 export const effectDistributedLock: Contender = {
   name: "effect-distributed-lock",
   options:
-    "0.0.11, ioredis 5, effect 3.22.4; defaults: pushed by pub/sub (a connection a waiter), polls every 100 ms beside",
+    "0.0.11, ioredis 5, effect 3.22.6; defaults: pushed by pub/sub (a connection a waiter), polls every 100 ms beside",
   open: async (url) => {
     const { Redis } = await loadPeer<{ readonly Redis: PeerRedisClass }>("ioredis")
     const { DistributedSemaphore, RedisBacking } = await loadPeer<Library>("effect-distributed-lock")

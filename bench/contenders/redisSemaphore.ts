@@ -1,4 +1,4 @@
-/** redis-semaphore 5.8. */
+/** redis-semaphore 6. */
 import type { Contender } from "../contender.js"
 import { counted } from "../support/counting.js"
 import { contentions, cycles } from "../support/loops.js"
@@ -34,7 +34,7 @@ const connect = async (url: string) => {
 export const redisSemaphore: Contender = {
   name: "redis-semaphore",
   options:
-    "5.8.0, ioredis 5; a new `Mutex` or `Semaphore` each time, as its README does; defaults (polls every 10 ms), "
+    "6.0.0, ioredis 5; a new `Mutex` or `Semaphore` each time, as its README does; defaults (polls every 10 ms), "
     + "but `acquireTimeout` of a minute, as 10 s would fail waiters",
   open: async (url) => {
     const { Mutex, Semaphore, client } = await connect(url)

@@ -18,7 +18,7 @@ let webpackFolder: string
 beforeAll(async () => {
   server = await startRedis()
   webpackFolder = project("webpack")
-  await pnpm(webpackFolder, pinned("webpack", "5.114.5"))
+  await pnpm(webpackFolder, pinned("webpack", "5.114.6"))
 })
 
 afterAll(async () => {

@@ -170,9 +170,10 @@ const suite = (edition: Edition): void => {
     const peer = `^${major}.`
     assert.include(made.refusal, "ERESOLVE")
     assert.include(made.refusal, `peer effect@"${peer}`)
+    assert.include(made.warning, "peer dependency has issues: effect")
     assert.match(
-      made.warning,
-      new RegExp(`effect-dlock ${major}\\.[^]*unmet peer effect@\\^${major}\\.\\S*: found ${other}\\.`)
+      await failure(run(made.wrong[1]!, bin("pnpm"), "peers", "check", "--no-color")),
+      new RegExp(`unmet peer effect\\s+Installed: ${other}\\.[^]*\\^${major}\\.\\S*\\s+effect-dlock@${major}\\.`)
     )
     const names = ["effect-dlock", ...modules.map((name) => `effect-dlock/${name}`)]
     for (const folder of made.wrong) {
@@ -270,7 +271,7 @@ it("A package that is installed from git runs README's programs", async () => {
 
 it("npm 12 installs from git only with README's options, and runs the `prepare` script", async () => {
   const [tools, repository, folder] = [project("npm-12"), project("repository"), project("by-npm-12")]
-  await pnpm(tools, pinned("npm", "12.2.3"))
+  await npm(tools, pinned("npm", "12.2.3"))
   // A stand-in, because a clone of the library would install all of its tools.
   const manifest = { name: "stand-in", version: "1.0.0", scripts: { prepare: "echo > built.js" } }
   fs.writeFileSync(path.join(repository, "package.json"), JSON.stringify(manifest))

@@ -8,8 +8,9 @@ import { effect, locked } from "./versions.js"
 export const npm = (cwd: string, ...args: ReadonlyArray<string>) =>
   run(cwd, "npm", "install", "--no-audit", "--no-fund", "--loglevel=error", ...args)
 
-/** Takes half as long as npm. */
-export const pnpm = (cwd: string, ...args: ReadonlyArray<string>) => run(cwd, bin("pnpm"), "add", "--no-color", ...args)
+/** Takes half as long as npm. It fails on the optional native modules of Effect 3, unless told to skip their builds. */
+export const pnpm = (cwd: string, ...args: ReadonlyArray<string>) =>
+  run(cwd, bin("pnpm"), "add", "--no-color", "--ignore-scripts", ...args)
 
 /** Packs a folder as it is, and returns the path of the file. */
 export const pack = async (folder: string): Promise<string> => {
@@ -26,7 +27,7 @@ export const pack = async (folder: string): Promise<string> => {
 type Programs = Readonly<Record<string, string>>
 
 /**
- * Compiles the programs where the package is installed, with TypeScript 5. Checks them and all declarations with
+ * Compiles the programs where the package is installed, with TypeScript 6. Checks them and all declarations with
  * TypeScript 7, which takes a seventh of the time. Returns the errors.
  */
 const compile = async (folder: string, programs: Programs): Promise<string> => {

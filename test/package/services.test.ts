@@ -42,7 +42,7 @@ const nest: Service = {
   name: "nest",
   major: 3,
   sources: { "nestShutdown.ts": read("examples/nestShutdown.ts") },
-  testCommand: ["node_modules/.bin/jest", "--json", "--no-cache", "--rootDir=dist"],
+  testCommand: ["node_modules/.bin/jest", "--json", "--outputFile=report.json", "--no-cache", "--rootDir=dist"],
   status: 201
 }
 
@@ -54,7 +54,7 @@ const fastify: Service = {
     "timers.spec.ts": read("test/package/services/nest/src/timers.spec.ts")
       .replace("@jest/globals", "vitest").replaceAll("jest", "vi")
   },
-  testCommand: ["node_modules/.bin/vitest", "run", "--reporter=json", "--dir=src"],
+  testCommand: ["node_modules/.bin/vitest", "run", "--reporter=json", "--outputFile=report.json", "--dir=src"],
   status: 200
 }
 
@@ -140,7 +140,8 @@ const suite = (service: Service): void => {
   })
 
   it("Its own tests pass with fake timers", async () => {
-    const { numPassedTests } = JSON.parse(await run(folder, ...service.testCommand))
+    await run(folder, ...service.testCommand)
+    const { numPassedTests } = JSON.parse(fs.readFileSync(path.join(folder, "report.json"), "utf8"))
     assert.strictEqual(numPassedTests, 3)
   })
 

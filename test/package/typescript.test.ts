@@ -4,11 +4,13 @@ import * as fs from "node:fs"
 import * as path from "node:path"
 import { editions, failure, link, project, run, workspace } from "./consumers.js"
 import { npm } from "./installed.js"
+import { locked } from "./versions.js"
 
-const compiler = project("typescript")
+const [compiler, forEffect] = [project("typescript"), project("typescript-for-effect")]
 
 beforeAll(async () => {
   await npm(compiler, "--prefer-offline", "typescript@5.4.2", "@types/node@20.12.14")
+  await npm(forEffect, "--prefer-offline", "typescript@5.9.3", locked("@types/node"))
 })
 
 afterAll(() => fs.rmSync(workspace, { recursive: true, force: true }))
@@ -31,7 +33,32 @@ export const storable = (row: Row): Fanout.Storable<Row> => row
 export const floats = (row: { all: Float32Array }): Fanout.Storable<typeof row> => row
 `
 
+const withEffect = `
+import { Dlock } from "effect-dlock"
+import * as Effect from "effect/Effect"
+
+const token = Dlock.withLock((lock) => Effect.succeed(lock.fencingToken), "k")
+export const typed: Effect.Effect<number, { readonly _tag: string }, Dlock.Dlock> = token
+// @ts-expect-error the call can fail
+export const infallible: Effect.Effect<number, never, Dlock.Dlock> = token
+`
+
 for (const edition of editions) {
+  it(`The Effect API of the edition for Effect ${edition.major} has its types in TypeScript 5.9`, async () => {
+    const file = path.join(link(edition), "withEffect.mts")
+    fs.writeFileSync(file, withEffect)
+    await run(
+      forEffect,
+      "node_modules/.bin/tsc",
+      "--noEmit",
+      "--strict",
+      "--skipLibCheck",
+      "--module",
+      "nodenext",
+      file
+    )
+  })
+
   it(`The promise API of the edition for Effect ${edition.major} has its types in TypeScript 5.4`, async () => {
     const file = path.join(link(edition), "main.ts")
     fs.writeFileSync(file, program)
