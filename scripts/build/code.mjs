@@ -94,17 +94,22 @@ const filesOfErrors = [
 ]
   .map(path.normalize)
 
-const isOfErrors = (id, getModuleInfo) =>
-  filesOfErrors.includes(inSrc(id)) ||
-  inSrc(id).startsWith("..") && getModuleInfo(id).importers.some((importer) => isOfErrors(importer, getModuleInfo))
+const isOfErrors = (file) => filesOfErrors.includes(file)
+const isOfService = (file) => !/^(HttpFanout\.ts|internal[/\\]http)/.test(file)
+
+/** Whether the module is such a source, or a part of the shim that one of them imports. */
+const belongs = (isSuch, id, getModuleInfo) =>
+  inSrc(id).startsWith("..")
+    ? getModuleInfo(id).importers.some((importer) => belongs(isSuch, importer, getModuleInfo))
+    : isSuch(inSrc(id))
 
 /**
  * Nearly all is one file: whoever uses a part of the service needs the service. The errors are of use without it, say
  * in a browser, and HTTP is a lot to load. The shim goes where it is needed.
  */
 const fileOf = (id, { getModuleInfo }) => {
-  if (isOfErrors(id, getModuleInfo)) return "errors"
-  return /^(HttpFanout\.ts|internal[/\\]http|\.\.)/.test(inSrc(id)) ? undefined : "dlock"
+  if (belongs(isOfErrors, id, getModuleInfo)) return "errors"
+  return belongs(isOfService, id, getModuleInfo) ? "dlock" : undefined
 }
 
 /** CommonJS can say it in words before it fails. What is required here is loaded in any case. */
