@@ -125,3 +125,12 @@ for (const traced of [false, true]) {
       TestEdition.silent
     ))
 }
+
+it.effect("G77: A call that records its call site keeps the error of a job that is interrupted as it fails", () =>
+  Effect.gen(function*() {
+    const dlock = yield* Dlock.Dlock
+    const locked = (body: Program, key: string) => Effect.provideService(Dlock.withLock(body, key), Dlock.Dlock, dlock)
+    const expected = yield* Effect.scoped(play(failsWhileInterrupted, 1_000, (body) => body))
+    assert.include(expected.at(-1), "failure")
+    assert.deepStrictEqual(yield* Effect.scoped(play(failsWhileInterrupted, 1_000, locked)), expected)
+  }).pipe(Effect.provide(Dlock.layerMemory), TestEdition.silent))
