@@ -1,4 +1,10 @@
 /** Preload this file with `--import` to run the sources as the Effect 3 edition. */
-import { register } from "node:module"
+import { registerHooks } from "node:module"
+import { resolve } from "./resolve.mjs"
 
-register("./hooks.mjs", import.meta.url)
+/** Imports inside packages resolve normally. So does `require`, which `resolve` itself uses. */
+const isOurs = ({ conditions, parentURL }) => conditions.includes("import") && !parentURL?.includes("/node_modules/")
+
+registerHooks({
+  resolve: (specifier, context, next) => next((isOurs(context) ? resolve(specifier) : undefined) ?? specifier, context)
+})
