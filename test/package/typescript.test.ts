@@ -2,6 +2,7 @@
 import { afterAll, assert, beforeAll, it } from "@effect/vitest"
 import * as fs from "node:fs"
 import * as path from "node:path"
+import { lazy } from "../../src/internal/util/values.js"
 import { editions, failure, link, project, run, workspace } from "./consumers.js"
 import { npm } from "./installed.js"
 import { locked } from "./versions.js"
@@ -44,8 +45,10 @@ export const infallible: Effect.Effect<number, never, Dlock.Dlock> = token
 `
 
 for (const edition of editions) {
+  const consumer = lazy(() => link(edition))
+
   it(`The Effect API of the edition for Effect ${edition.major} has its types in TypeScript 5.9`, async () => {
-    const file = path.join(link(edition), "withEffect.mts")
+    const file = path.join(consumer(), "withEffect.mts")
     fs.writeFileSync(file, withEffect)
     await run(
       forEffect,
@@ -60,7 +63,7 @@ for (const edition of editions) {
   })
 
   it(`The promise API of the edition for Effect ${edition.major} has its types in TypeScript 5.4`, async () => {
-    const file = path.join(link(edition), "main.ts")
+    const file = path.join(consumer(), "main.ts")
     fs.writeFileSync(file, program)
     const flags = ["--noEmit", "--strict", "--skipLibCheck", "--target", "es2022", "--lib", "es2022"]
     const compile = (module: string, resolution: string) =>
