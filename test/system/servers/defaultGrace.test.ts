@@ -2,7 +2,7 @@
 import { assert, describe } from "@effect/vitest"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
-import { slotOf } from "../../../src/internal/redis/driver/slots.js"
+import { slotOf, tagOf } from "../../../src/internal/redis/driver/slots.js"
 import type { Command } from "../../support/commandProxy.js"
 import { commandProxy, keysOfScript } from "../../support/commandProxy.js"
 import { proxyTo, redis, serve, serveCold, test } from "../../support/faults.js"
@@ -10,7 +10,7 @@ import type { RedisServer } from "../../support/redisServer.js"
 import { until, waitFor } from "../../support/until.js"
 import { runCli } from "../cli/support.js"
 import { assertNoGrace, assertNoSecondHolder, longGrace, onceUp, options, use } from "../faults/secondHolder.js"
-import { ask, clustered, moveSlots, oneEndpoint, replicated, watched } from "./topologies.js"
+import { ask, clustered, moveSlots, oneEndpoint, replicated, stallSlot, watched } from "./topologies.js"
 
 const addressOf = ({ port }: { readonly port: number }) => ({ host: "127.0.0.1", port })
 
@@ -87,6 +87,28 @@ describe.concurrent("a cluster whose servers have just started", () => {
         for (const one of [dlock, (yield* serveCold("", settings)).dlock]) {
           for (const key of ["{f}", "{b}", "{c}", "{j}"]) yield* assertNoGrace(one, key)
         }
+      }))
+
+    test(`G117, R42: Nobody waits if the first map is wrong about the slot of a note, with ${what}`, () =>
+      Effect.gen(function*() {
+        const { primaries } = yield* clustered()
+        const [from, to, seed] = [primaries[0]!, primaries[1]!, primaries[2]!]
+        const id = yield* ask(from, (client) => client.cluster("MYID"))
+        yield* moveSlots(from, to, [0])
+        const owner = () => ask(seed, (client) => client.call("GET", tagOf(0)).catch(String))
+        yield* until(() => Effect.runPromise(owner()), (reply) => String(reply).endsWith(`:${to.port}`))
+        // Until the next gossip, it is a server that has not heard of the move.
+        yield* ask(seed, (client) => client.call("CLUSTER", "SETSLOT", 0, "NODE", id))
+        const { dlock } = yield* serveCold("", { ...longGrace, isLent, cluster: { nodes: [addressOf(seed)] } })
+        yield* assertNoGrace(dlock, "{b}")
+      }))
+
+    test(`G117, R42: Nobody waits while the slot of a note is stuck in a move, with ${what}`, () =>
+      Effect.gen(function*() {
+        const { primaries } = yield* clustered()
+        yield* stallSlot(primaries[0]!, primaries[1]!, 0)
+        const { dlock } = yield* serveCold("", { ...longGrace, isLent, cluster: { nodes: primaries.map(addressOf) } })
+        yield* assertNoGrace(dlock, "{b}")
       }))
   }
 })

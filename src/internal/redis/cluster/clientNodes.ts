@@ -98,7 +98,7 @@ class ClientNodes extends Router {
       now: this.now,
       epoch: this.epoch,
       unanswered: this.unanswered,
-      node: { hashTag: () => this.hashTagIn(name) },
+      node: { hashTag: (skipped) => this.hashTagIn(name, skipped) },
       clusterClient: {
         clientOfServer: () => this.serverOf(name),
         hasSlotOf: (key) => this.cluster.slots[slotOf((this.cluster.options.keyPrefix ?? "") + key)]?.[0] === name

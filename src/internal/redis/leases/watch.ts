@@ -11,7 +11,7 @@ import { logWarning } from "../../diagnostics/log.js"
 import { stacklessError } from "../../port/errors.js"
 import type { Target } from "../../port/store.js"
 import { notePollMillis } from "../../timing/limits.js"
-import { isRetryableInCluster } from "../connection/failure.js"
+import { isRedirection, isRetryableInCluster } from "../connection/failure.js"
 import * as Lua from "../lua/generated.js"
 import type { Sender } from "../sending/sender.js"
 import type { Grace } from "./grace.js"
@@ -19,7 +19,9 @@ import type { Grace } from "./grace.js"
 export interface Options {
   readonly sender: Pick<Sender, "send">
   /** The key of the note on the sender's server, or `undefined` while there is no such server. */
-  readonly noteKey: () => string | undefined
+  readonly noteKey: (skippedSlots: number) => string | undefined
+  /** Runs if the note's slot has moved, which no request about a lock in another slot would reveal. */
+  readonly onRedirect?: (() => void) | undefined
   /** False if the server has not said who it is. It may then be a proxy, whose shards all differ from the watched one. */
   readonly isIdentified: () => boolean
   /** Only with a caller's cluster client, whose scripts follow a slot to other servers. */
@@ -61,6 +63,8 @@ export class Watch {
   #hasShards = false
   /** Whether `refusal` concerns only the polls. A server that refuses all scripts for a while must keep its grace. */
   #refusesOnlyPolls = false
+  /** The slots of the server that have turned a poll away. A move can be stuck for long, so the note uses the next. */
+  #skipped = 0
   #logged = unknown
   #notedMillis = 0
 
@@ -75,7 +79,7 @@ export class Watch {
   }
 
   get hasServer(): boolean {
-    return this.options.noteKey() !== undefined
+    return this.options.noteKey(this.#skipped) !== undefined
   }
 
   /** A default must not stop the locks on a server that cannot be watched. */
@@ -109,7 +113,9 @@ export class Watch {
   addTo(keys: Array<string>, args: Array<string | number>): void {
     if (this.#isExempt) return
     const [{ appliesTo }, { createdAt, former, history, run }, millis] = [this.grace, this.server, this.#millis]
-    if (appliesTo === "Emptied") keys.push(defined(this.options.noteKey(), "a server of a quorum has a note"))
+    if (appliesTo === "Emptied") {
+      keys.push(defined(this.options.noteKey(this.#skipped), "a server of a quorum has a note"))
+    }
     const over = millis - this.graceLeft()
     args.push(`grace ${millis} ${over} ${run} ${former} ${history} ${appliesTo === "Emptied" ? createdAt : ""}`)
   }
@@ -128,6 +134,7 @@ export class Watch {
 
   onChange(): void {
     this.#hasShards = false
+    this.#skipped = 0
   }
 
   /** Call it before each request about a lock. The first one waits for `TIME`, and this poll is answered before that. */
@@ -176,7 +183,7 @@ export class Watch {
 
   /** Joins the poll that is under way, if any. It runs in the background, so an interruption does not end it. */
   readonly poll: Effect.Effect<void> = Effect.suspend(() => {
-    const noteKey = this.options.noteKey()
+    const noteKey = this.options.noteKey(this.#skipped)
     if (this.#polling !== undefined || noteKey === undefined) return this.#polling?.await ?? Effect.void
     const polling = this.#polling = Latch.makeUnsafe(false)
     const sent = this.options.sender.send({
@@ -192,6 +199,10 @@ export class Watch {
     })
     // A transient failure affects other commands too, so callers see it there.
     const onFailure = (error: BackendError): void => {
+      if (isRedirection(error)) {
+        this.#skipped++
+        this.options.onRedirect?.()
+      }
       if (error.reason === "Refused" && !isRetryableInCluster(error)) {
         this.refusal = unusableNote(noteKey, messageOf(error.cause))
       }
