@@ -10,7 +10,7 @@ import * as TestClock from "effect/testing/TestClock"
 import { BackendError } from "../../../src/DlockError.js"
 import { AssertionError } from "../../../src/internal/diagnostics/assert.js"
 import { givenUp } from "../../../src/internal/port/errors.js"
-import type { Left } from "../../../src/internal/port/store.js"
+import type { InboxEvent, Left } from "../../../src/internal/port/store.js"
 import {
   commandTimeoutMillis,
   granted,
@@ -238,6 +238,28 @@ describe("a call that acquires", () => {
       yield* send({ _tag: "Subscribed" })
       assert.isTrue((yield* refresh.next).input.subscribed)
     }))
+
+  const news: ReadonlyArray<readonly [what: string, event: InboxEvent]> = [
+    ["a grant that it must refresh", { _tag: "Granted", token: "token-1", fence: 101 }],
+    ["the end of its subscription", { _tag: "Unsubscribed" }]
+  ]
+  for (const [what, event] of news) {
+    it.effect(`R43: A waiter asks again immediately if ${what} arrives together with an older answer`, () =>
+      Effect.gen(function*() {
+        const { acquire, refresh, send, start, store } = yield* setup
+        const fiber = yield* start()
+        ;(yield* acquire.next).reply(waiting())
+        yield* settleFibers
+        yield* send({ _tag: "ServerChanged" })
+        const older = yield* refresh.next
+        yield* TestClock.adjust(1)
+        // Both sockets are read in one turn of the event loop, before any timer.
+        store.inbox.offer(event)
+        older.reply([waiting()])
+        ;(yield* refresh.next).reply([heldFor(ttlMillis, 101)])
+        assert.strictEqual((yield* Fiber.join(fiber)).state._tag, "Held")
+      }))
+  }
 })
 
 describe("a leave", () => {

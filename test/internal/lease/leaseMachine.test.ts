@@ -318,10 +318,27 @@ describe("a waiter", () => {
       waiting({ refreshingSince: 3_000 }),
       at(3_100, answered(2_999, inQueue())),
       waiting({
-        ...{ grantDeadline: until(2_999), giveUpAt: 11_999, refreshAt: 5_999, refreshedAt: 2_999 },
+        ...{ grantDeadline: until(2_999), giveUpAt: 11_999, refreshedAt: 2_999 },
         refreshingSince: 3_000
       })
     ))
+
+  it("R30: The answer to an older command does not make a waiter forget its grant", () =>
+    becomes(
+      waiting({ refreshAt: 100, isGranted: true }),
+      at(100, answered(50, inQueue())),
+      waiting({ grantDeadline: until(50), giveUpAt: ttl + 50, refreshAt: 100, refreshedAt: 50, isGranted: true })
+    ))
+
+  it("R2: The answer to a later refresh shows that a grant was stale", () =>
+    becomes(
+      waiting({ refreshAt: 3_000, refreshingSince: 3_000, isGranted: true }),
+      at(3_100, answered(3_000, inQueue())),
+      waiting({ grantDeadline: until(3_000), giveUpAt: 12_000, refreshAt: 6_000, refreshedAt: 3_000 })
+    ))
+
+  it("R43: The failure of an older command does not postpone a waiter's refresh", () =>
+    becomes(rechecking(100), at(100, answered(50, failed)), { ...rechecking(100), failure: cut }))
 
   it("G9, R7: A waiter whose message was lost learns of its grant with the next refresh", () =>
     becomes(
@@ -474,6 +491,9 @@ describe("a holder", () => {
         held({ refreshAt: 120 + pause, failure: cut })
       ))
   }
+
+  it("R43: A failed `extend` or `lower` does not postpone the renewal", () =>
+    becomes(held(), at(2_900, answered(2_800, failed, 0)), held({ failure: cut })))
 
   it("G47, R13: A lease that the server does not know is lost", () =>
     becomes(held({ refreshedAt: 1 }), at(3_100, answered(3_000, gone)), over("Superseded"), ...lost))
