@@ -57,6 +57,35 @@ describe("a server that may have started anew", () => {
       granted(yield* old.once("A3", { key: "free" }))
     }))
 
+  it.live("R42: A release in a grace makes the first waiter ask again if it fits, and a refresh does not", () =>
+    Effect.gen(function*() {
+      const { plain, young } = yield* setup
+      for (const token of ["A", "B"]) granted(yield* plain.once(token, { limit: 2 }))
+      waiting(yield* plain.lock("C", { limit: 2, permits: 2 }))
+      waiting(yield* young.lock("D", { limit: 2 }))
+      yield* young.leave("A")
+      assert.deepStrictEqual(yield* plain.events, [])
+      yield* young.leave("B")
+      assert.deepStrictEqual(yield* plain.events, [{ _tag: "RecheckNeeded", token: "C" }])
+      waiting(yield* young.refresh("D"))
+      assert.deepStrictEqual([yield* plain.events, yield* young.events], [[], []])
+    }))
+
+  it.live("R42: A holder that outlasts the grace is named only if it leaves too few permits", () =>
+    Effect.gen(function*() {
+      const { plain, young } = yield* setup
+      granted(yield* plain.once("A", { limit: 3, ttl: 2 * long }))
+      const causesFor = (permits: number) =>
+        Effect.gen(function*() {
+          const [token, terms] = [`for ${permits}`, { limit: 3, permits }]
+          const [blocker] = refused(yield* young.once(token, terms))
+          const answers = [blocker, waiting(yield* young.lock(token, terms)), waiting(yield* young.refresh(token))]
+          return answers.map(({ holder }) => holder?.shutBy)
+        })
+      assert.deepStrictEqual(yield* causesFor(2), Array(3).fill("graceAfterRestart"))
+      assert.deepStrictEqual(yield* causesFor(3), Array(3).fill(undefined))
+    }))
+
   it.live("R24, R42: A server does not adopt a fence that is older than the end of its grace, because it may have lost a higher one", () =>
     Effect.gen(function*() {
       const { old } = yield* setup

@@ -53,9 +53,9 @@ export const readMessages = (
       if (isNotice(event)) return inbox.offer(leaseMembers.notice(member, event))
       const token = tokenOf(event.token)
       const ballot = ballots.get(token)
-      const isNew = ballot === undefined || (event._tag === "Granted" || event._tag === "OverLimit"
-        ? ballot.anchor === member
-        : ballot.isNew(event))
+      const isNew = ballot === undefined || (event._tag === "Revoked" || event._tag === "Asked"
+        ? ballot.isNew(event)
+        : ballot.anchor === member)
       if (isNew) inbox.offer({ ...event, token })
     }
 

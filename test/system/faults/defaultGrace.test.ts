@@ -3,6 +3,7 @@ import * as TestEdition from "#test-edition"
 import { assert, describe, it } from "@effect/vitest"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
 import type { Dlock } from "../../../src/index.js"
 import type { Logged, ServiceOptions } from "../../support/faults.js"
 import { clientOf, proxyTo, redis, redisWith, serve, serveCold, serveLogged, test } from "../../support/faults.js"
@@ -121,6 +122,20 @@ describe.concurrent("a server that has restarted with its data", () => {
       const [line, ...more] = aboutRestart(lines)
       assert.match(line?.text ?? "", /restarted or failed over, and grants no new locks for another \d+ s/)
       assert.deepStrictEqual(more, [])
+    }))
+
+  test("G117, R42: Free permits do not look taken in a grace, even if another holder outlasts it", () =>
+    Effect.gen(function*() {
+      const server = yield* redis
+      const [holder, { dlock }] = [yield* serve(server.url, options), yield* serve(server.url, options)]
+      yield* use(dlock)
+      yield* (yield* holder.dlock.semaphore(key, { permits: 3, ttl: 60_000 })).take(1)
+      yield* Effect.promise(() => server.restart({ keepData: true }))
+      yield* until(() => Effect.runPromise(dlock.health))
+      assert.property(yield* dlock.inspect(key), "grace")
+      const semaphore = yield* dlock.semaphore(key, { permits: 3 })
+      assert.isTrue(Option.isNone(yield* semaphore.tryTake(3)))
+      assert.isTrue(Option.isSome(yield* semaphore.tryTake(2)))
     }))
 
   test("G117, R42: `health` and `inspect` show a grace until it ends, and `once` waits for that", () =>

@@ -2,15 +2,16 @@
 import { assert, describe } from "@effect/vitest"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
 import { slotOf, tagOf } from "../../../src/internal/redis/driver/slots.js"
 import type { Command } from "../../support/commandProxy.js"
 import { commandProxy, keysOfScript } from "../../support/commandProxy.js"
-import { proxyTo, redis, serve, serveCold, test } from "../../support/faults.js"
+import { proxyTo, redis, serve, serveCold, settles, slack, test, untilWaiting } from "../../support/faults.js"
 import type { RedisServer } from "../../support/redisServer.js"
 import { until, waitFor } from "../../support/until.js"
 import { runCli } from "../cli/support.js"
-import { assertNoGrace, assertNoSecondHolder, longGrace, onceUp, options, use } from "../faults/secondHolder.js"
-import { ask, clustered, moveSlots, oneEndpoint, replicated, stallSlot, watched } from "./topologies.js"
+import { assertNoGrace, assertNoSecondHolder, key, longGrace, onceUp, options, use } from "../faults/secondHolder.js"
+import { ask, clustered, moveKeys, moveSlots, oneEndpoint, replicated, stallSlot, watched } from "./topologies.js"
 
 const addressOf = ({ port }: { readonly port: number }) => ({ host: "127.0.0.1", port })
 
@@ -111,6 +112,28 @@ describe.concurrent("a cluster whose servers have just started", () => {
         yield* assertNoGrace(dlock, "{b}")
       }))
   }
+
+  test("R42: A waiter gets the lock promptly if a caller's client takes the release to another server", () =>
+    Effect.gen(function*() {
+      const { primaries } = yield* clustered()
+      const [from, to] = [primaries[0]!, primaries[1]!]
+      const settings = { ...longGrace, isLent: true, cluster: { nodes: primaries.map(addressOf) } }
+      const [a, b] = [yield* serve("", settings), yield* serve("", settings)]
+      const held = yield* a.dlock.lock(key)
+      yield* until(() => Effect.runPromise(b.dlock.health), ({ isSubscribed }) => isSubscribed)
+      const waiter = yield* Effect.forkChild(b.dlock.lock(key))
+      yield* untilWaiting(b.dlock, key, 1)
+      // A slot that is moving stops a script that empties its queue.
+      yield* Effect.forkChild(b.dlock.lock(key))
+      yield* untilWaiting(b.dlock, key, 2)
+      // The keys have moved but the slot has not, so no change of the map makes either process ask again.
+      const sourceId = yield* ask(from, (client) => client.cluster("MYID"))
+      yield* ask(to, (client) => client.call("CLUSTER", "SETSLOT", slotOf(key), "IMPORTING", sourceId))
+      yield* stallSlot(from, to, slotOf(key))
+      yield* ask(from, (client) => moveKeys(client, to, slotOf(key)))
+      yield* held.release
+      assert.strictEqual(yield* settles("hand-over", 2 * slack, Fiber.join(waiter)), "success")
+    }))
 })
 
 describe.concurrent("a server that cannot be watched", () => {

@@ -241,6 +241,15 @@ export const stallSlot = (from: RedisServer, to: RedisServer, slot: number): Eff
     (id) => ask(from, async (source) => void await source.call("CLUSTER", "SETSLOT", slot, "MIGRATING", id))
   )
 
+/** Moves all keys of a slot that the other server is importing. */
+export const moveKeys = async (source: Client, to: RedisServer, slot: number): Promise<void> => {
+  for (;;) {
+    const keys = await source.cluster("GETKEYSINSLOT", slot, 100)
+    if (keys.length === 0) return
+    await source.migrate("127.0.0.1", to.port, "", 0, 5_000, "KEYS", ...keys)
+  }
+}
+
 const moveInTurn = (
   from: RedisServer,
   to: RedisServer,
@@ -252,11 +261,7 @@ const moveInTurn = (
       for (const slot of slots) {
         await target.call("CLUSTER", "SETSLOT", slot, "IMPORTING", sourceId)
         await source.call("CLUSTER", "SETSLOT", slot, "MIGRATING", targetId)
-        for (;;) {
-          const keys = await source.cluster("GETKEYSINSLOT", slot, 100)
-          if (keys.length === 0) break
-          await source.migrate("127.0.0.1", to.port, "", 0, 5_000, "KEYS", ...keys)
-        }
+        await moveKeys(source, to, slot)
         for (const one of [target, source]) await one.call("CLUSTER", "SETSLOT", slot, "NODE", targetId)
       }
     })))

@@ -149,7 +149,7 @@ export const mutations: ReadonlyArray<Mutation> = [
   ]),
   ...inFile("locks/lib/settle.lua", [
     ["a grant out of the queue has no delay", "R48", "ends + delay, permits, about", "ends, permits, about"],
-    ["a refused PUBLISH undoes the answer", "R8", "redis.pcall(\"PUBLISH\"", "redis.call(\"PUBLISH\""],
+    ["a refused PUBLISH undoes the answer", "R8", "redis.pcall(\"PUBLISH\", box", "redis.call(\"PUBLISH\", box"],
     [
       "who cannot be reached is removed",
       "R7",
@@ -159,8 +159,8 @@ export const mutations: ReadonlyArray<Mutation> = [
     [
       "who is not subscribed is passed over",
       "R7",
-      "(subscribed == \"1\" or inbox == callerInbox) and not answered[token]",
-      "subscribed ~= \"\" and not answered[token]"
+      "(subscribed == \"1\" or inbox == callerInbox) and not",
+      "subscribed ~= \"\" and not"
     ],
     ["a waiter above the limit blocks", "R12", "if tonumber(permits) > tonumber(lock.limit) then", "if false then"],
     [

@@ -36,7 +36,9 @@ const Events = () => {
 type Event = ReturnType<typeof Events>["Type"][number]
 
 const decodeMessage = lazy(() =>
-  Schema.decodeUnknownOption(Schema.fromJsonString(Schema.Struct({ v: Schema.Literal(1), events: Events() })))
+  Schema.decodeUnknownOption(Schema.fromJsonString(
+    Schema.Struct({ v: Schema.Literal(1), events: Events(), recheck: Schema.optionalKey(Schema.String) })
+  ))
 )
 
 /**
@@ -52,7 +54,10 @@ export const decode = (payload: string): Option.Option<ReadonlyArray<LeaseMessag
   if (lineEnd >= 0) return decodeOutcome(payload, lineEnd)
   const [, token, fence] = singleGrant.exec(payload) ?? []
   return token === undefined
-    ? Option.map(decodeMessage()(payload), ({ events }) => events.map(toEvent))
+    ? Option.map(
+      decodeMessage()(payload),
+      ({ events, recheck }) => recheck === undefined ? events.map(toEvent) : [{ _tag: "RecheckNeeded", token: recheck }]
+    )
     : Option.some([{ _tag: "Granted", token, fence: Number(fence) }])
 }
 
@@ -97,6 +102,7 @@ export const isFlight = (event: LeaseMessage | FlightMessage): event is FlightMe
     case "Revoked":
     case "Asked":
     case "OverLimit":
+    case "RecheckNeeded":
       return false
     default:
       return true

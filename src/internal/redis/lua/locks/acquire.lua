@@ -127,7 +127,7 @@ return function(claims, token, notAfter, ttlMillis, livenessMillis, wait, subscr
   end
   if not isSettled then
     for i, lock in ipairs(locks) do
-      lock.free = settleLock(lock, {})
+      lock.free = settleLock(lock)
       if lock.isUnsettled then unsettled[#unsettled + 1] = i - 1 end
       -- The next lock can stop the script.
       publishEvents()
@@ -136,7 +136,7 @@ return function(claims, token, notAfter, ttlMillis, livenessMillis, wait, subscr
   if isProven then
     -- A majority has the lease, so no waiter can get it, and the grace after a restart does not apply (R42, restart
     -- grace).
-    for _, lock in ipairs(locks) do lock.free = lock.limit - lock.others - lock.held end
+    for _, lock in ipairs(locks) do lock.free = unusedPermits(lock) end
   end
   local fits = true
   local answer
@@ -151,18 +151,19 @@ return function(claims, token, notAfter, ttlMillis, livenessMillis, wait, subscr
     answer = { "Granted", ttlMillis, fences }
   elseif wait and locks[1].isVersion1 then
     -- A lock of version 1 has no record to queue in. So the caller gets no place, and polls again within a second.
-    answer = { "Waiting", math.min(livenessMillis, 3000), locks[1].last, 0, firstEnd(locks[1]) }
+    answer = { "Waiting", math.min(livenessMillis, 3000), locks[1].last, 0, firstEnd(locks[1], claims[1].permits) }
   elseif wait then
     local lock, claim, aliveUntil = locks[1], claims[1], now + livenessMillis
     lock.place = text(lock.place + 1)
     local rank = countBefore(lock, lock.place)
     placeToken(lock, token, lock.place, aliveUntil, rank > 0)
     writeToken(lock, token, "w", aliveUntil, lock.place, claim.permits, claim.limit .. owner)
-    answer = { "Waiting", livenessMillis, lock.last, rank, firstEnd(lock) }
+    answer = { "Waiting", livenessMillis, lock.last, rank, firstEnd(lock, claim.permits) }
   else
     local blockers = {}
     for i, lock in ipairs(locks) do
-      if lock.free < tonumber(claims[i].permits) then blockers[#blockers + 1] = { "Blocker", i - 1, firstEnd(lock) } end
+      local permits = tonumber(claims[i].permits)
+      if lock.free < permits then blockers[#blockers + 1] = { "Blocker", i - 1, firstEnd(lock, permits) } end
       if lock.isChanged then writeLock(lock) end
     end
     answer = { "Refused", blockers }

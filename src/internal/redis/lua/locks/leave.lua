@@ -87,7 +87,7 @@ return function(locks, inbox, items)
     if lock.record then isSettled = isSettled and not lock.isQueued and not hasExpired(lock) end
   end
   if not isSettled then
-    for _, note in ipairs(settleAll(opened, items, replies, {})) do replies[#replies + 1] = note end
+    for _, note in ipairs(settleAll(opened, items, replies)) do replies[#replies + 1] = note end
   end
   for i, item in ipairs(items) do
     local lock = opened[item.lock + 1]

@@ -18,7 +18,7 @@ return function(keys, token, permits)
     if token ~= lock.holder then lock.others = lock.others - had + permits end
     writeToken(lock, token, kind, ends, number, permits, about)
   end
-  settleLock(lock, {})
+  settleLock(lock)
   publishEvents()
   return "Lowered", answerToken(lock, token), lock.isUnsettled and 1 or 0
 end

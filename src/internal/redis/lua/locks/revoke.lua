@@ -67,7 +67,7 @@ return function(keys, fence, asks, from, after)
     end
   end
   -- Settling can fail, as while the slot moves. A repeated command would find no holders to count and to notify.
-  if pcall(settleLock, lock, {}) then pcall(shortenLockExpiry, lock) else lock.isUnsettled = true end
+  if pcall(settleLock, lock) then pcall(shortenLockExpiry, lock) else lock.isUnsettled = true end
   publishEvents()
   return "Revoked", revoked, lock.isUnsettled and 1 or 0, revoked == 0 and next or ""
 end

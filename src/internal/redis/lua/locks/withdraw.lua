@@ -21,7 +21,7 @@ end
 return function(locks, items)
   local opened, replies = openAll(locks, items), {}
   for i, item in ipairs(items) do replies[i] = stepOn(opened, item, withdrawToken, item) end
-  for i, note in ipairs(settleAll(opened, items, replies, {})) do replies[#items + i] = note end
+  for i, note in ipairs(settleAll(opened, items, replies)) do replies[#items + i] = note end
   for i, item in ipairs(items) do
     local lock = opened[item.lock + 1]
     if lock.record and replies[i][1] == "Gone" then pcall(shortenLockExpiry, lock) end

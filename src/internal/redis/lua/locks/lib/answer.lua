@@ -17,8 +17,9 @@
 ---@field metadata string
 
 -- Returns the last three fields of `Waiting`: when the first entry of a holder ends, its fence, and its metadata. If a
--- grace lasts longer than that (R42, restart grace), it returns the end of the grace, and the fence 0.
-function firstEnd(lock)
+-- grace lasts longer than that, or the holders leave enough permits (R42, restart grace), it returns the end of the
+-- grace, and the fence 0.
+function firstEnd(lock, permits)
   local ends, fence, about = lock.held > 0 and lock.ends, lock.fence, lock.about
   if tonumber(lock.others) > 0 then
     local token = call("ZRANGEBYSCORE", lock.order, LEASES + now + 1, ASIDE, "LIMIT", "0", "1")[1]
@@ -27,7 +28,9 @@ function firstEnd(lock)
       if kind and not (ends and ends <= otherEnds) then ends, fence, about = otherEnds, otherFence, otherAbout end
     end
   end
-  if graceUntil() > now and not (ends and ends > graceUntil()) then return graceUntil() - now, 0, "" end
+  if graceUntil() > now and (not ends or ends <= graceUntil() or unusedPermits(lock) >= permits + 0) then
+    return graceUntil() - now, 0, ""
+  end
   if not ends then return -1, 0, "" end
   local _, _, _, metadata, delay = parseEntryTail(about)
   return ends - now, ends - delay > now and fence or "-" .. fence, metadata
@@ -37,11 +40,11 @@ end
 function countBefore(lock, place) return call("ZCOUNT", lock.order, "0", "(" .. place) end
 
 function answerToken(lock, token)
-  local kind, ends, number, _, about = findToken(lock, token)
+  local kind, ends, number, permits, about = findToken(lock, token)
   if kind == "h" then ends = leaseEnd(ends, about) end
   if not kind or ends <= now or kind == "x" then return { "Gone" } end
   if kind == "h" then return { "Held", ends - now, number } end
-  return { "Waiting", ends - now, lock.last, countBefore(lock, number), firstEnd(lock) }
+  return { "Waiting", ends - now, lock.last, countBefore(lock, number), firstEnd(lock, permits) }
 end
 
 -- Renews a lease or a waiter. R6 (monotonic expiry): it never moves the end to an earlier time. R2 (stale grants): it

@@ -120,7 +120,7 @@ function grantToHead(lock, token, free, answered)
     return 0
   end
   local _, subscribed, inbox, _, delay = parseEntryTail(about)
-  local mustNotify = (subscribed == "1" or inbox == callerInbox) and not answered[token]
+  local mustNotify = (subscribed == "1" or inbox == callerInbox) and not (answered and answered[token])
   if tonumber(permits) > tonumber(lock.limit) then
     -- R12 (semaphore limits): another process has lowered the limit below the request of this waiter, which would block
     -- the queue forever.
@@ -147,12 +147,25 @@ function grantToHead(lock, token, free, answered)
   return permits
 end
 
--- Removes expired entries, and grants permits while the first waiter fits (R9, settling). Tokens in `answered` learn of
--- a grant by the reply. Returns how many permits are left for new callers.
+-- R42 (restart grace): if only a grace holds the first waiter back, this makes it ask again. There may be no grace at
+-- all, if this script has not recognized its server. The message grants nothing, so it need not come last.
+function recheckHead(lock)
+  if lock.sweepAt == "0" or not isQueued(lock) then return end
+  local token = firstInOrder(lock)
+  local kind, _, _, permits, about = readToken(lock, token)
+  if kind ~= "w" or unusedPermits(lock) < permits + 0 then return end
+  local _, _, inbox = parseEntryTail(about)
+  redis.pcall("PUBLISH", inbox, '{"v":1,"events":[],"recheck":"' .. token .. '"}')
+end
+
+-- Removes expired entries, and grants permits while the first waiter fits (R9, settling). A heartbeat passes
+-- `answered`, the tokens that learn of a grant by its reply. Returns how many permits are left for new callers.
 function settleLock(lock, answered)
   local steps = 0
   if lock.holder ~= "" and lock.held == 0 then forgetToken(lock, lock.holder) end
   if lock.sweepAt ~= "0" and tonumber(lock.sweepAt) <= now then steps, lock.isUnsettled = sweepOrder(lock) end
+  -- Heartbeats must not cause more heartbeats.
+  if graceUntil() > now and not answered then recheckHead(lock) end
   local free = freePermits(lock)
   while free > 0 and lock.sweepAt ~= "0" do
     -- A leave has messages for its own reply, and `settleAll` sends those after a failure too.
