@@ -186,6 +186,9 @@ export const defaultGraceMillisMax = 30_000
 /** How often a process that uses locks renews the note of the grace (R42, restart grace). */
 export const notePollMillis = 60_000
 
+/** How many slots of a cluster's server are tried in a row for that note. */
+export const noteSlotsMax = 8
+
 /** When a waiter asks again after a grace that this process cannot explain yet. */
 export const unexpectedGraceMillis = 100
 

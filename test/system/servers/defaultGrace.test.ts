@@ -104,11 +104,13 @@ describe.concurrent("a cluster whose servers have just started", () => {
         yield* assertNoGrace(dlock, "{b}")
       }))
 
-    test(`G117, R42: Nobody waits while the slot of a note is stuck in a move, with ${what}`, () =>
+    test(`G117, R42: Nobody waits while the first slots of a server are stuck in a move, with ${what}`, () =>
       Effect.gen(function*() {
         const { primaries } = yield* clustered()
-        yield* stallSlot(primaries[0]!, primaries[1]!, 0)
+        for (let slot = 0; slot < 40; slot++) yield* stallSlot(primaries[0]!, primaries[1]!, slot)
         const { dlock } = yield* serveCold("", { ...longGrace, isLent, cluster: { nodes: primaries.map(addressOf) } })
+        // This call has no time to wait until later polls have found a slot.
+        yield* dlock.withLock(Effect.void, key, { wait: 1 })
         yield* assertNoGrace(dlock, "{b}")
       }))
   }

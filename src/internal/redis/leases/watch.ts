@@ -10,7 +10,7 @@ import { messageOf } from "../../diagnostics/foreignErrors.js"
 import { logWarning } from "../../diagnostics/log.js"
 import { stacklessError } from "../../port/errors.js"
 import type { Target } from "../../port/store.js"
-import { notePollMillis } from "../../timing/limits.js"
+import { notePollMillis, noteSlotsMax } from "../../timing/limits.js"
 import { isRedirection, isRetryableInCluster } from "../connection/failure.js"
 import * as Lua from "../lua/generated.js"
 import type { Sender } from "../sending/sender.js"
@@ -20,8 +20,6 @@ export interface Options {
   readonly sender: Pick<Sender, "send">
   /** The key of the note on the sender's server, or `undefined` while there is no such server. */
   readonly noteKey: (skippedSlots: number) => string | undefined
-  /** Runs if the note's slot has moved, which no request about a lock in another slot would reveal. */
-  readonly onRedirect?: (() => void) | undefined
   /** False if the server has not said who it is. It may then be a proxy, whose shards all differ from the watched one. */
   readonly isIdentified: () => boolean
   /** Only with a caller's cluster client, whose scripts follow a slot to other servers. */
@@ -63,8 +61,10 @@ export class Watch {
   #hasShards = false
   /** Whether `refusal` concerns only the polls. A server that refuses all scripts for a while must keep its grace. */
   #refusesOnlyPolls = false
-  /** The slots of the server that have turned a poll away. A move can be stuck for long, so the note uses the next. */
+  /** How many slots have redirected a poll. A move can take long, so the note uses another slot meanwhile. */
   #skipped = 0
+  /** Whether the last poll that has ended was redirected. */
+  #wasRedirected = false
   #logged = unknown
   #notedMillis = 0
 
@@ -79,7 +79,7 @@ export class Watch {
   }
 
   get hasServer(): boolean {
-    return this.options.noteKey(this.#skipped) !== undefined
+    return this.options.noteKey(0) !== undefined
   }
 
   /** A default must not stop the locks on a server that cannot be watched. */
@@ -156,7 +156,7 @@ export class Watch {
     return Effect.flatMap(this.#polling?.await ?? Effect.void, () => {
       if (this.server !== expected) return Effect.void
       const [before, refusal] = [this.#answers, this.refusal]
-      return Effect.map(this.#pollAgain, () => {
+      return Effect.map(this.#pollAnySlot(), () => {
         const isConfirmed = this.server === expected && this.#answers > before
         this.#refusesOnlyPolls ||= this.refusal !== undefined && this.refusal !== refusal
         this.#hasShards ||= isConfirmed && hasSlotOf?.(target) !== false
@@ -194,15 +194,14 @@ export class Watch {
         if (answer._tag === "Age") this.#learn(answer)
         else this.refusal = answer._tag === "Foreign" ? unusableNote(noteKey, foreign) : refused(unidentified)
         this.#refusesOnlyPolls = answer._tag !== "Age"
+        this.#wasRedirected = false
         return this.log
       }
     })
     // A transient failure affects other commands too, so callers see it there.
     const onFailure = (error: BackendError): void => {
-      if (isRedirection(error)) {
-        this.#skipped++
-        this.options.onRedirect?.()
-      }
+      this.#wasRedirected = isRedirection(error)
+      if (this.#wasRedirected) this.#skipped++
       if (error.reason === "Refused" && !isRetryableInCluster(error)) {
         this.refusal = unusableNote(noteKey, messageOf(error.cause))
       }
@@ -218,6 +217,14 @@ export class Watch {
   /** A poll that is under way may have been sent too early. */
   get #pollAgain(): Effect.Effect<void> {
     return Effect.suspend(() => Effect.andThen(this.#polling?.await ?? Effect.void, this.poll))
+  }
+
+  /** A caller waits for this, so a redirected poll goes on to another slot without a pause. */
+  #pollAnySlot(attempts = noteSlotsMax): Effect.Effect<void> {
+    return Effect.flatMap(
+      this.#pollAgain,
+      () => this.#wasRedirected && attempts > 1 ? this.#pollAnySlot(attempts - 1) : Effect.void
+    )
   }
 
   #input(noteKey: string): Lua.AgeInput {
