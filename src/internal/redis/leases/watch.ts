@@ -142,7 +142,9 @@ export class Watch {
     const now = this.grace.now()
     if (now < this.#usedAt + notePollMillis) return
     this.#usedAt = now
-    this.grace.fork(Effect.asVoid(this.#pollAgain))
+    // A cancelled move changes no map, and new processes look in the first slot.
+    this.#skipped = 0
+    this.grace.fork(this.#pollAnySlot())
   }
 
   /** Waits for what a new connection or a first use has asked. */
@@ -219,7 +221,7 @@ export class Watch {
     return Effect.suspend(() => Effect.andThen(this.#polling?.await ?? Effect.void, this.poll))
   }
 
-  /** A caller waits for this, so a redirected poll goes on to another slot without a pause. */
+  /** A caller may wait for this, so a redirected poll goes on to another slot without a pause. */
   #pollAnySlot(attempts = noteSlotsMax): Effect.Effect<void> {
     return Effect.flatMap(
       this.#pollAgain,

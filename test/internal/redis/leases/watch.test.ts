@@ -17,12 +17,8 @@ import { runForkedFibers } from "../../../support/until.js"
 const whole = 10_100
 const target = { kind: "lock", key: "k" } as const
 
-const forbidden = new BackendError({
-  operation: "acquire",
-  reason: "Refused",
-  outcome: "NotApplied",
-  cause: new Error("NOPERM")
-})
+const refusal = (message: string) =>
+  new BackendError({ operation: "acquire", reason: "Refused", outcome: "NotApplied", cause: new Error(message) })
 
 const setup = (options: Partial<Options> = {}, graceFor: Grace.Options["graceFor"] = "Replacing") =>
   Effect.gen(function*() {
@@ -31,12 +27,15 @@ const setup = (options: Partial<Options> = {}, graceFor: Grace.Options["graceFor
     const logged = yield* made.pipe(TestEdition.loggedTo(({ message }) => void lines.push(String(message))))
     const grace = defined(logged, "it has a time")
     const { about, age, redis } = makeAgingServer(() => state.skewMillis + grace.now())
+    /** The keys whose slots are moving. */
+    const moving = new Set<string>()
     const send: Options["sender"]["send"] = (request) =>
       Effect.suspend(() => {
         state.polls++
-        if (state.isRefusing) return Effect.fail(forbidden)
+        if (state.isRefusing) return Effect.fail(refusal("NOPERM"))
         // SAFETY: a watch sends no other script.
-        return request.read(age(request.input(0) as Lua.AgeInput) as never, 0)
+        const input = request.input(0) as Lua.AgeInput
+        return moving.has(input.keys[0]) ? Effect.fail(refusal("ASK 0 :1")) : request.read(age(input) as never, 0)
       })
     const watch = new Watch(grace, { sender: { send }, noteKey: () => "note", isIdentified: () => true, ...options })
     const use = Effect.andThen(Effect.sync(() => watch.onUse()), runForkedFibers)
@@ -51,7 +50,7 @@ const setup = (options: Partial<Options> = {}, graceFor: Grace.Options["graceFor
       watch.addTo([], args)
       return args[0]
     }
-    return { about, argument, grace, lines, redis, restart, state, use, watch }
+    return { about, argument, grace, lines, moving, redis, restart, state, use, watch }
   })
 
 describe("the watch of a server", () => {
@@ -96,6 +95,18 @@ describe("the watch of a server", () => {
       state.polls = 0
       for (let uses = 0; uses < 4; uses++) yield* Effect.andThen(use, TestClock.adjust(notePollMillis / 2))
       assert.strictEqual(state.polls, 2)
+    }))
+
+  it.effect("R42: The note avoids slots that are moving, and returns to the first one if the move is cancelled", () =>
+    Effect.gen(function*() {
+      const { moving, redis, use, watch } = yield* setup({ noteKey: (skipped) => `note ${skipped}` })
+      const notes = () => [0, 1, 2].map((skipped) => redis.call("EXISTS", `note ${skipped}`))
+      moving.add("note 0").add("note 1")
+      yield* use
+      assert.deepStrictEqual([notes(), watch.graceLeft()], [[0, 0, 1], 0])
+      moving.clear()
+      yield* Effect.andThen(TestClock.adjust(notePollMillis), use)
+      assert.deepStrictEqual(notes(), [1, 0, 1])
     }))
 
   it.effect("R42: With a duration, a first server has a grace too", () =>
