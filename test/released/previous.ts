@@ -5,10 +5,10 @@ import * as fs from "node:fs"
 import { fileURLToPath } from "node:url"
 
 /** Of the edition for Effect 4. That for Effect 3 differs only in its major version. */
-export const version = "4.19.0"
+export const version = "4.20.0"
 
 /** The workflows find the hash in this file, and fetch only that commit. */
-export const commit = "50dd6daba18d34a1f8705cc7d113ba11c96e60c9"
+export const commit = "fb169a301e16f7df32db02cf2ef3c8b5429ff25a"
 
 const here = fileURLToPath(new URL(".", import.meta.url))
 

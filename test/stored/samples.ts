@@ -299,6 +299,14 @@ const assertStarts = (key: string, recover: boolean, attempt: number): Sample["r
     assert.deepStrictEqual(runs, [{ tick: Number(tick), attempt }])
   })
 
+/** The tick is still running when the recorder exits. */
+const startTick: Sample["store"] = (setting) =>
+  Effect.gen(function*() {
+    const { expression, note } = yield* soon
+    const runs = yield* startCron(setting, "lost", expression, true)
+    return yield* Effect.as(until(() => runs.length), note)
+  })
+
 const ticks: ReadonlyArray<Sample> = [
   {
     name: "R72: A tick whose job was never called starts without `recover`",
@@ -323,16 +331,77 @@ const ticks: ReadonlyArray<Sample> = [
   {
     name: "R72: A tick whose process has died restarts with `recover`",
     since: "4.8.0",
+    store: startTick,
+    read: assertStarts("lost", true, 2)
+  }
+]
+
+/** Runs a step in a process that pins its keys. Each sample has its own prefix, so that no other sweeps its pins. */
+const pinning = <A>(setting: Setting, prefix: string, step: (client: Redis) => Step<A>): Step<A> =>
+  Effect.gen(function*() {
+    const client = yield* clientOf(setting.url)
+    yield* Effect.promise(() => client.config("SET", "maxmemory", "100mb"))
+    yield* Effect.promise(() => client.config("SET", "maxmemory-policy", "volatile-lru"))
+    return yield* Effect.provide(step(client), yield* Layer.build(layerOf(setting, { prefix })))
+  })
+
+const assertPinned = (client: Redis, prefix: string, key: string, expected: boolean) =>
+  Effect.promise(async () => {
+    assert.strictEqual(await client.pttl(`${prefix}:${key}`) === -1, expected)
+    assert.strictEqual(await client.zscore(`${prefix}:highwater:pins`, `${prefix}:${key}`) !== null, expected)
+  })
+
+/** They come last, because they change the policy of the recorder's server. */
+const pins: ReadonlyArray<Sample> = [
+  {
+    name: "R86: A pinned lock stays held, and gets its expiry back with its release",
+    since: "4.20.0",
+    store: (setting) => pinning(setting, "held", () => setting.Dlock.singleton("k", Effect.void, { hold: long })),
+    read: (setting) =>
+      pinning(setting, "held", (client) =>
+        Effect.gen(function*() {
+          assert.strictEqual(yield* reasonOf(setting.Dlock.once("k")), "Held")
+          yield* assertPinned(client, "held", "lock:{k}:fence", true)
+          assert.strictEqual(yield* setting.Dlock.forceRelease("k"), 1)
+          yield* assertPinned(client, "held", "lock:{k}:fence", false)
+        }))
+  },
+  {
+    name: "R86: An overdue pin is swept by the use of another lock",
+    since: "4.20.0",
     store: (setting) =>
       Effect.gen(function*() {
-        const { expression, note } = yield* soon
-        const runs = yield* startCron(setting, "lost", expression, true)
-        return yield* Effect.as(until(() => runs.length), note)
+        // A process that kept running would sweep the pin itself.
+        yield* Effect.scoped(
+          pinning(setting, "overdue", () => setting.Dlock.singleton("k", Effect.void, { hold: 1_000 }))
+        )
+        const client = yield* clientOf(setting.url)
+        const till = yield* Effect.promise(() => client.zscore("overdue:highwater:pins", "overdue:lock:{k}:fence"))
+        yield* Effect.sleep(Number(till) - Date.now())
+        yield* assertPinned(client, "overdue", "lock:{k}:fence", true)
       }),
-    read: assertStarts("lost", true, 2)
+    read: (setting) =>
+      Effect.gen(function*() {
+        const client = yield* clientOf(setting.url)
+        yield* assertPinned(client, "overdue", "lock:{k}:fence", true)
+        yield* pinning(setting, "overdue", () => setting.Dlock.withLock(Effect.void, "other"))
+        yield* assertPinned(client, "overdue", "lock:{k}:fence", false)
+      })
+  },
+  {
+    name: "R72, R86: A tick in a pinned record restarts with `recover`",
+    since: "4.20.0",
+    store: (setting) =>
+      pinning(
+        setting,
+        "cron",
+        (client) => Effect.tap(startTick(setting), () => assertPinned(client, "cron", "lock:{lost}:cron", true))
+      ),
+    read: (setting, note, release) =>
+      pinning(setting, "cron", () => assertStarts("lost", true, 2)(setting, note, release))
   }
 ]
 
 /** A name is the key of its note, so changing it means changing the recordings. */
 export const samplesOf = (release: string): ReadonlyArray<Sample> =>
-  [...locks, ...marks, ...results, ...responses, ...ticks].filter(({ since }) => isSince(since, release))
+  [...locks, ...marks, ...results, ...responses, ...ticks, ...pins].filter(({ since }) => isSince(since, release))
