@@ -80,7 +80,7 @@ export const partsOf = (command: ReadonlyArray<string>): ReadonlyArray<Part> => 
   const script = Asked.scriptOf(command)!
   // A request runs the script of the version that sent the batch.
   const library = libraries.findLast(({ Lua }) =>
-    [Lua.run?.sha, Lua.runFlights?.sha, Lua.runReads?.sha].includes(script.sha)
+    [Lua.run.sha, Lua.runFlights.sha, Lua.runReads.sha].includes(script.sha)
   )!
   const count = Number(command[2])
   const [keys, args] = [command.slice(3, 3 + count), command.slice(3 + count)]

@@ -54,8 +54,8 @@ export class ClosingJudge {
 
   afterStep(): void {
     for (const work of this.running.values()) {
-      const { lease, lease: { state }, process } = work
-      if (state._tag === "Held") work.endsAt = endOf(process, lease, state)
+      const { lease, lease: { state } } = work
+      if (state._tag === "Held") work.endsAt = endOf(lease, state)
     }
   }
 

@@ -5,7 +5,6 @@
 import type { Reply } from "../support/lua/interpreter.js"
 import { isError } from "../support/lua/interpreter.js"
 import { scriptOf } from "./asked.js"
-import { present } from "./library.js"
 import type { Process } from "./process.js"
 import type { Server } from "./server.js"
 
@@ -84,7 +83,6 @@ export class GraceJudge {
   }
 
   private excuseOf(process: Process, command: ReadonlyArray<string>): string | undefined {
-    if (process.library !== present) return "the previous release"
     if (this.newcomers.has(process)) return "a new process is first on an empty server"
     if (this.hasStepped) return "the clock has stepped"
     const isUnwatched = this.server.world.unwatching.has(process) && !graceArgument.test(command.at(-1)!)

@@ -76,7 +76,7 @@ export class PromptJudge {
       const { state, terms, token } = lease
       if (first !== token) continue
       if (state._tag === "Held") {
-        this.checkOver(`${token} of ${process.name}`, now, endOf(process, lease, state))
+        this.checkOver(`${token} of ${process.name}`, now, endOf(lease, state))
         this.checkOverdue(`${token} of ${process.name}`, now - overdueAt(lease, state), state)
       }
       if (state._tag === "Waiting" || (state._tag === "Held" && terms.renew)) {

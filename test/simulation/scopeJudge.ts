@@ -93,7 +93,7 @@ export class ScopeJudge {
     for (const work of this.open) {
       const { isForked, lease, lease: { state, token }, phase, process } = work
       if (process.state !== "running") continue
-      if (state._tag === "Held") work.endsAt = endOf(process, lease, state)
+      if (state._tag === "Held") work.endsAt = endOf(lease, state)
       if (phase === "running" && mustStop(lease)) this.world.violate("G115: work under a lost scoped lock stops", token)
       if (phase !== "over") this.checkKept(work)
       else if (!isForked && state._tag === "Held") this.world.violate("R83, R85: a lease ends with its work", token)

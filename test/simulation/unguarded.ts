@@ -7,7 +7,6 @@ import type { LockAcquisitionError } from "../../src/DlockError.js"
 import type { LeaseRequest } from "../../src/internal/lease/leaseEngine.js"
 import type { LiveLease } from "../../src/internal/lease/leaseScheduler.js"
 import { graceMillisOf } from "./holdLimits.js"
-import { acquireInScope } from "./library.js"
 import type { ScopedWork } from "./scopeJudge.js"
 import type { Caller } from "./workload.js"
 
@@ -56,10 +55,14 @@ export class UnguardedCall {
   /** A fork opens `settled` when its acquire has ended. */
   private hold(settled: Latch.Latch | undefined): Effect.Effect<void, never, Scope.Scope> {
     const { caller, caller: { engine, member: { process }, world }, request } = this
-    const acquiring = acquireInScope(engine, request, (lease) => {
-      caller.onGiven(lease)
-      this.work = world.judge.scopes.onGrant(process, engine, lease, settled !== undefined)
-    })
+    const acquiring = Effect.flatMap(
+      Effect.scope,
+      (scope) =>
+        process.library.acquireFor(scope, engine, request, (lease) => {
+          caller.onGiven(lease)
+          this.work = world.judge.scopes.onGrant(process, engine, lease, settled !== undefined)
+        })
+    )
     return caller.acquire(request, acquiring, () => this.work?.lease).pipe(
       Effect.ensuring(Effect.sync(() => settled && Latch.openUnsafe(settled))),
       Effect.matchCauseEffect({
@@ -89,10 +92,10 @@ export class UnguardedCall {
 
   /** Work that still has its lease can take longer to stop than it is given. */
   private cleanUp(lease: LiveLease): Effect.Effect<void> {
-    const { member: { process }, world } = this.caller
+    const { world } = this.caller
     if (lease.state._tag !== "Held" || world.random.chance(0.5)) return Effect.void
     const share = world.random.between(0, 1.5)
     if (lease.state.isOverdue) world.count(`overdue work that stops ${share < 1 ? "in time" : "too late"}`)
-    return Effect.sleep(share * graceMillisOf(process, lease))
+    return Effect.sleep(share * graceMillisOf(lease))
   }
 }

@@ -42,7 +42,7 @@ export class World extends BaseWorld {
   isClosing = false
   /** How long a restarted server grants nothing new (R42). */
   graceMillis: number | undefined
-  /** That grace is the default one, which needs evidence of the restart. The previous release then has none. */
+  /** That grace is the default one, which needs evidence of the restart. */
   hasDefaultGrace = false
   /** The processes to which a server has refused a command that watches it. */
   readonly unwatching = new Set<Process>()

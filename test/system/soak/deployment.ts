@@ -54,9 +54,7 @@ export const start = (world: World, name: string, program: Program): Effect.Effe
   Effect.gen(function*() {
     const network = yield* world.servers.network(program)
     const options = { ...network.options, key, ttl, commandTimeout, count: 4, jobMillis: 30, sizes, cold: true }
-    // The scopes of the previous release stop nothing.
-    const unguardedShare = program.isPrevious ? 0 : 0.5
-    const args = ["all", JSON.stringify({ ...options, isLent: program.isLent, unguardedShare })]
+    const args = ["all", JSON.stringify({ ...options, isLent: program.isLent, unguardedShare: 0.5 })]
     const worker = yield* Effect.acquireRelease(
       Effect.sync(() => spawnWorker(program.file, { env: program.env, args })),
       (worker) => Effect.promise(() => worker.kill())
@@ -163,7 +161,6 @@ export const heard = ({ closed, diedAt, name, program, startMillis, stops, worke
   closed,
   diedAt,
   name,
-  isPrevious: program.isPrevious,
   stops,
   messages: worker.messages,
   details: () =>

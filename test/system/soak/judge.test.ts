@@ -150,14 +150,12 @@ describe("a round of the soak", () => {
     only(judged(leased(10, 90, 300), leased(210, 220, 250), loss), /(fence|stale): lock k/)
   })
 
-  it("G117: with a restart is bad for any overlap, unless a process is new or runs the previous release", () => {
+  it("G117: with a restart is bad for any overlap, unless a process is new", () => {
     const losses = [{ ...loss.losses[0]!, hasGrace: true }]
     const used = (at: number) => [...leased(at, at + 1, at), ...leased(at, at + 1, at, { what: "permit" })]
     const [first, second] = [[...used(10), ...leased(90, 300, 90)], leased(210, 400, 210)]
     only(judged(first, [...used(20), ...second], { losses }), /overlap: lock k/)
     assert.deepStrictEqual(judged(first, second, { losses }), [])
-    const previous = { ...living("b", 12_000, ...used(20), ...second), isPrevious: true }
-    assert.deepStrictEqual(judge(recordOf([living("a", 11_000, ...first), previous], { losses })).violations, [])
     // A process that starts after the grace is no excuse.
     const all = [living("a", 11_000, ...first), living("b", 12_000, ...used(20), ...second), living("c", 13_000)]
     only(judge(recordOf(all, { losses })).violations, /overlap: lock k/)

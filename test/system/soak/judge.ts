@@ -5,7 +5,7 @@
  *
  * - If Redis has lost a lease and has no grace, its holder counts only until that loss. The time of each grant, by the
  *   server's clock, is read from its fencing token. A restart or a failover has a grace, unless a new process may have
- *   been the first on the server, or a process runs the previous release.
+ *   been the first on the server.
  * - After a planned failover of Sentinel, the old primary keeps accepting writes. Two holders are excused for only 2
  *   seconds, counted from when all sentinels have switched and no process has a fault.
  *
@@ -112,7 +112,7 @@ const isNewAt = ({ from, to }: Loss, ttl: number) => (process: Heard): boolean =
 
 /** The losses after which the guarantees allow a second holder. */
 const unprotected = ({ losses, processes, ttl }: Record): ReadonlyArray<Loss> =>
-  losses.filter((loss) => !loss.hasGrace || processes.some((one) => one.isPrevious || isNewAt(loss, ttl)(one)))
+  losses.filter((loss) => !loss.hasGrace || processes.some(isNewAt(loss, ttl)))
 
 const eventsOf = ({ fence, from, key, process, to, token, writes }: Held): ReadonlyArray<LockEvent> => {
   const hold = { key, process, token, fence: Number.isNaN(fence) ? 0 : fence }

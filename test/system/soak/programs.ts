@@ -13,8 +13,6 @@ export interface Program {
   readonly isIoredis: boolean
   /** The worker creates the client itself, and lends it to the library. */
   readonly isLent: boolean
-  /** It runs the previous release. */
-  readonly isPrevious: boolean
   readonly file: URL
   readonly env: Readonly<Record<string, string>>
 }
@@ -61,5 +59,5 @@ export const programFor = (client: string, isPrevious = false): Effect.Effect<Pr
       await bundle(new URL("../faults/worker.ts", import.meta.url), folder, edition, ...plugins)
       const [isIoredis, file] = [client in ioredis, new URL("worker.js", folder)]
       const env = isIoredis ? {} : { CLIENT: client }
-      return { client, isIoredis, isLent: client in lent, isPrevious, file, env }
+      return { client, isIoredis, isLent: client in lent, file, env }
     }))

@@ -24,8 +24,6 @@ export interface Heard {
   readonly name: string
   /** Its client, and the last that it printed. */
   readonly details?: () => string
-  /** It runs the previous release, which has no grace by default. */
-  readonly isPrevious?: boolean
   readonly messages: ReadonlyArray<any>
   /** The periods in which the process was stopped. */
   readonly stops: ReadonlyArray<Span>
