@@ -1,7 +1,4 @@
-/**
- * The previous release and this one read each other's responses where their ids are the same, and invalidate each
- * other's responses even where they differ.
- */
+/** The previous release and this one read and invalidate each other's responses. */
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
@@ -101,7 +98,7 @@ for (const [one, other] of [[previous, present], [present, previous]] as const) 
 
   for (const side of ["a client", "the middleware"] as const) {
     for (const [name, byKey] of [["without", {}], ["with", { key: () => "prices" }]] as const) {
-      it.live(`A write through ${side} of ${other} invalidates what ${one} has cached, ${name} \`key\``, () =>
+      it.live(`Through ${side}, ${other} reads what ${one} has cached, and its write invalidates that, ${name} \`key\``, () =>
         Effect.gen(function*() {
           const [prefix, options] = [randomUUID(), { keep: "1 minute", ...byKey } as const]
           let runs = 0
@@ -109,6 +106,7 @@ for (const [one, other] of [[previous, present], [present, previous]] as const) 
           const reader = (yield* start(one, prefix, options, origin)).through[side]
           const writer = (yield* start(other, prefix, options, origin)).through[side]
           assert.deepStrictEqual([yield* reader("GET"), yield* reader("GET")], ["run 1", "run 1"])
+          assert.strictEqual(yield* writer("GET"), "run 1")
           yield* writer("PUT")
           assert.deepStrictEqual([yield* reader("GET"), yield* reader("GET")], ["run 3", "run 3"])
         }))

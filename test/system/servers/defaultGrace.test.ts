@@ -11,20 +11,21 @@ import type { RedisServer } from "../../support/redisServer.js"
 import { until, waitFor } from "../../support/until.js"
 import { runCli } from "../cli/support.js"
 import { assertNoGrace, assertNoSecondHolder, key, longGrace, onceUp, options, use } from "../faults/secondHolder.js"
-import { ask, clustered, moveKeys, moveSlots, oneEndpoint, replicated, stallSlot, watched } from "./topologies.js"
+import {
+  ask,
+  clustered,
+  cutOffReplica,
+  moveKeys,
+  moveSlots,
+  oneEndpoint,
+  replicated,
+  stallSlot,
+  watched
+} from "./topologies.js"
 
 const addressOf = ({ port }: { readonly port: number }) => ({ host: "127.0.0.1", port })
 
 const clients = [["the library's connections", false], ["a caller's client", true]] as const
-
-/** The replica gets what was written so far, and nothing more. */
-const cutOffReplica = (primary: RedisServer) =>
-  ask(primary, async (client) => {
-    await client.set("{b}written", "")
-    await waitFor(() => client.wait(1, 1_000))
-    await client.call("ACL", "SETUSER", "default", "-psync", "-sync")
-    await client.call("CLIENT", "KILL", "TYPE", "replica")
-  })
 
 const kill = (server: RedisServer) => Effect.promise(() => server.kill())
 

@@ -47,6 +47,15 @@ export const follow = (replica: RedisServer, primary: RedisServer): Effect.Effec
     await waitFor(async () => /master_link_status:up/.test(await client.info("replication")), 20_000)
   })
 
+/** The replica gets what was written so far, and nothing more. */
+export const cutOffReplica = (primary: RedisServer): Effect.Effect<void> =>
+  ask(primary, async (client) => {
+    await client.set("{b}written", "")
+    await waitFor(() => client.wait(1, 1_000))
+    await client.call("ACL", "SETUSER", "default", "-psync", "-sync")
+    await client.call("CLIENT", "KILL", "TYPE", "replica")
+  })
+
 /** The hosts of a URL that leads to several servers. */
 export const addressesOf = (servers: ReadonlyArray<RedisServer>): string =>
   servers.map(({ port }) => `127.0.0.1:${port}`).join()
