@@ -11,6 +11,7 @@ import { plainRelease } from "../support/leaving.js"
 import type { Reply } from "../support/lua/interpreter.js"
 import { isError } from "../support/lua/interpreter.js"
 import { Redis } from "../support/lua/redis.js"
+import { without } from "./generalPath.js"
 
 const inboxes = ["inbox:A", "inbox:B"] as const
 /** One grace lasts, and the other one has just ended. */
@@ -343,12 +344,16 @@ it("R6, R44: Leases that are renewed together have the same answers and effects 
   assert.isAbove(allHeld, 50)
 })
 
-it("R7, R9: The shortcuts for waiters have the same answers and effects as in the previous release", () => {
+it("R7, R9: The shortcuts for waiters answer and write what the general path does", () => {
+  const generalPath = {
+    acquire: without(Lua.acquire, { queueBehind: "nil" }),
+    leave: without(Lua.leave, { handOff: "nil" })
+  }
   let handedOff = 0
   for (let seed = 1; seed <= 300; seed++) {
     const random = Random.make(seed)
     let micros = 1.7e15
-    const [short, general] = [makeServer(() => micros), makeServer(() => micros, previous.Lua)]
+    const [short, general] = [makeServer(() => micros), makeServer(() => micros, generalPath)]
     const both = <A>(send: (server: Server) => A): A => {
       const answer = send(short)
       assert.deepStrictEqual(answer, send(general), `seed ${seed}`)
@@ -371,8 +376,6 @@ it("R7, R9: The shortcuts for waiters have the same answers and effects as in th
         const answers = both((server) => leaveOn(server, "k", token, 0, inbox))
         short.redis.isFull = general.redis.isFull = false
         if (answers.length > 1 || short.published.length > before) handedOff++
-        // The two versions leave different records of a free lock.
-        else if (short.redis.call("HGET", keysOf("k")[0], "#1") === null) break
       }
       assert.deepStrictEqual(short.stateOf(), general.stateOf(), `seed ${seed}`)
     }

@@ -6,11 +6,9 @@ import { previous } from "../simulation/library.js"
 import * as Random from "../simulation/random.js"
 import type { Reply } from "../support/lua/interpreter.js"
 import { Redis } from "../support/lua/redis.js"
+import { without } from "./generalPath.js"
 
-/** The same script, in which both shortcuts always decline. */
-const generalPath = Lua.run.lua
-  .replaceAll(/function grantFree\(.*?\)/g, "$& do return false end")
-  .replaceAll(/function releaseSole\(.*?\)/g, "$& do return false, {} end")
+const generalPath = without(Lua.run, { grantFree: "false", releaseSole: "false, {}" }).lua
 
 const inbox = "inbox"
 const keysOf = (key: string): Lua.LockKeys => [`dlock:lock:{${key}}:fence`, `dlock:lock:{${key}}:order`]
