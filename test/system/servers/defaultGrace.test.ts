@@ -8,7 +8,7 @@ import type { Command } from "../../support/commandProxy.js"
 import { commandProxy, keysOfScript } from "../../support/commandProxy.js"
 import { proxyTo, redis, serve, serveCold, settles, slack, test, untilWaiting } from "../../support/faults.js"
 import type { RedisServer } from "../../support/redisServer.js"
-import { until, waitFor } from "../../support/until.js"
+import { until } from "../../support/until.js"
 import { runCli } from "../cli/support.js"
 import { assertNoGrace, assertNoSecondHolder, key, longGrace, onceUp, options, use } from "../faults/secondHolder.js"
 import {
