@@ -361,13 +361,21 @@ it("R7, R9: The shortcuts for waiters answer and write what the general path doe
       return answer
     }
     const tokens: Array<string> = []
+    let lastFence = 0
+    // With fewer than three, the queue also runs empty and begins again.
+    const tokensMin = random.pick([2, 3, 3])
     for (let step = 0; step < 12; step++) {
       micros += random.pick([0, 0, 1, 1_000, 1_000, 900_000])
       const inbox = random.pick([inboxes[0], inboxes[0], inboxes[1]])
-      if (tokens.length < 3 || random.chance(0.5)) {
+      if (tokens.length < tokensMin || random.chance(0.5)) {
         const token = tokens.length > 0 && random.chance(0.1) ? random.pick(tokens) : `token${step}`
         const terms = random.pick([{}, {}, {}, {}, {}, {}, { subscribed: false }, { delayMillis: 50 }])
-        both((server) => acquireOn(server, "k", token, terms, inbox))
+        // A waiter can end before all others, or after the record.
+        const livenessMillis = random.pick([3_000, 3_000, 3_000, 3_000, 1_000, 2 * 86_400_000])
+        const answer = both((server) => acquireOn(server, "k", token, { livenessMillis, ...terms }, inbox))
+        if (answer._tag === "Granted") lastFence = answer.fences[0] ?? 0
+        // The comparison cannot show a mistake in code that both paths share.
+        if (answer._tag === "Waiting") assert.isAtLeast(answer.lastFence, lastFence, `seed ${seed}`)
         if (!tokens.includes(token)) tokens.push(token)
       } else {
         const [token = ""] = tokens.splice(random.chance(0.8) ? 0 : random.index(tokens.length), 1)
@@ -378,6 +386,7 @@ it("R7, R9: The shortcuts for waiters answer and write what the general path doe
         if (answers.length > 1 || short.published.length > before) handedOff++
       }
       assert.deepStrictEqual(short.stateOf(), general.stateOf(), `seed ${seed}`)
+      for (const key of keysOf("k")) assert.notStrictEqual(short.redis.call("PTTL", key), -1, `seed ${seed}, ${key}`)
     }
   }
   assert.isAbove(handedOff, 400)
