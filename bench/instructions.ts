@@ -58,7 +58,7 @@ const admin = new Redis(url, { maxRetriesPerRequest: null }).on("error", () => {
 const [, name, version] = /.*^(redis|valkey)_version:(\S+)/ms.exec(await admin.info("server")) ?? []
 
 const locks = DlockPromise.make({ url, commandTimeout: "30 seconds" })
-// A process reads the policy when it connects, so this one is made after the change.
+// A process takes up to a minute to notice another policy, so this one is made after the change.
 let pinning: Promise<typeof locks> | undefined
 const underVolatileLru = async () => {
   await admin.config("SET", "maxmemory", "1gb")

@@ -80,7 +80,7 @@ export class Server {
     const seconds = Math.floor(this.nowMillis() / 1_000) - Math.floor(this.startedAtMillis / 1_000)
     return `run_id:${this.run}\r\nuptime_in_seconds:${seconds}\r\nserver_time_usec:${this.nowMicros()}\r\n` +
       `role:master\r\nmaster_replid:${this.run}\r\nmaster_replid2:${this.former}\r\n` +
-      (this.world.isVolatile ? "maxmemory:1000000\r\nmaxmemory_policy:volatile-lru\r\n" : "")
+      `maxmemory:1000000\r\nmaxmemory_policy:${this.world.isVolatile ? "volatile-lru" : "noeviction"}\r\n`
   }
 
   /** Whether the last command ran in a grace period, which allows no new grants after a possible restart (R42). */

@@ -287,7 +287,7 @@ describe("the keys of a script", () => {
       // R86 (pins): only these functions use keys that the script has not declared, and others reach them by pcall.
       const isPins = file === "pins.lua"
       const unprotected = isPins ? lua.slice(lua.indexOf("function withPins")) : lua
-      assert.notMatch(unprotected, /\b(pin|repin|reviewPin|requireBesidePins)\(|\bcall\([^)]*pinsKey/, file)
+      assert.notMatch(unprotected, /\b(pin|unpin|repin|reviewPin|requireBesidePins)\(|\bcall\([^)]*pinsKey/, file)
       for (const [, command = "", key = ""] of lua.matchAll(/(?:call|try)\("([A-Z]+)"(?:, ([^,)]+))?/g)) {
         if (["TIME", "INFO", "PUBSUB", "PUBLISH"].includes(command)) continue
         if (isPins && ["pinsKey", "key"].includes(key)) continue

@@ -63,6 +63,7 @@ export class Server {
       `run_id:${this.name}`,
       `server_time_usec:${microsOf(this.world)}`,
       `role:${this.isReplica ? "slave" : "master"}`,
+      "maxmemory_policy:noeviction",
       `master_replid:${this.name}`,
       `master_replid2:${this.primary?.name ?? 0}`,
       ...keyspace.map(([index, { database }]) => `db${index}:keys=${database.entries.size},expires=0`),

@@ -17,6 +17,8 @@ export interface Server {
   readonly version: string
   /** The policy by which the server may evict locks when it runs out of memory. Undefined if it evicts nothing. */
   readonly evictsBy: string | undefined
+  /** Whether it may evict, but does not say by which policy. */
+  readonly hidesPolicy: boolean
 }
 
 export type Identity = Pick<Server, "runId" | "replicationIds" | "isReplica">
@@ -29,6 +31,8 @@ export const read = (info: unknown): Server | undefined => {
   if (runId === undefined) return undefined
   const micros = Number(field("server_time_usec"))
   const [policy, valkey] = [field("maxmemory_policy"), field("valkey_version")]
+  // A service that does not show its limit still has one.
+  const mayEvict = policy !== "noeviction" && field("maxmemory") !== "0"
   const mode = field("redis_mode") ?? field("server_mode")
   return {
     runId,
@@ -42,7 +46,8 @@ export const read = (info: unknown): Server | undefined => {
     isSentinel: mode === "sentinel",
     millis: micros > 0 ? Math.floor(micros / 1_000) : undefined,
     version: valkey === undefined ? `Redis ${field("redis_version") ?? ""}` : `Valkey ${valkey}`,
-    evictsBy: policy === "noeviction" || Number(field("maxmemory") ?? 0) === 0 ? undefined : policy
+    evictsBy: mayEvict ? policy : undefined,
+    hidesPolicy: mayEvict && policy === undefined
   }
 }
 

@@ -22,8 +22,8 @@ export interface Options {
   /** What the server has said about itself, in its answer to `INFO`. */
   readonly identity: () => Pick<Server, "isClustered"> | undefined
   readonly highWater: HighWaterKeys | undefined
-  /** R86 (pins): whether scripts pin, and the policy by which the server evicts. */
-  readonly pins: () => { readonly isOn: boolean; readonly evictsBy: string | undefined }
+  /** R86 (pins): whether scripts pin, whether keys may still be pinned, and the policy by which the server evicts. */
+  readonly pins: () => { readonly isOn: boolean; readonly mayRemain: boolean; readonly evictsBy: string | undefined }
   /** R42 (restart grace): adds how long the server was watched to a command. */
   readonly addGrace: (keys: Array<string>, args: Array<string | number>) => void
 }
@@ -46,6 +46,15 @@ export class ScriptServer {
    */
   get separatesHashTags(): boolean {
     return this.needsOneSlot || this.options.identity() === undefined
+  }
+
+  /** R65 (the high-water mark): a quorum has no mark, and a proxy can move a key away from it. */
+  get keepsMarkBesideKeys(): boolean {
+    return this.options.highWater !== undefined && (this.isClustered || !this.separatesHashTags)
+  }
+
+  private get isClustered(): boolean {
+    return this.options.isClusterNode || this.options.identity()?.isClustered === true
   }
 
   get isClockKnown(): boolean {
@@ -110,14 +119,13 @@ export class ScriptServer {
    * records must keep their day, scripts only read what other connections have left in it.
    */
   private highWaterFor(key = ""): string {
-    const { highWater, identity, isClusterNode, pins } = this.options
+    const { highWater, pins } = this.options
     if (highWater === undefined) return "highwater"
-    const [isClustered, { evictsBy, isOn }] = [isClusterNode || identity()?.isClustered, pins()]
-    // A proxy can move a key away from its mark. Without pins, `volatile-ttl` would evict held locks before anything else.
-    const keepsDay = !isClustered && this.separatesHashTags || evictsBy === "volatile-ttl" && !isOn
-    return `highwater ${keepsDay ? "r" : isOn ? "rp" : "rw"} ${
-      isClustered ? highWater.beside(key) : highWater.ofServer
-    }`
+    const { evictsBy, isOn, mayRemain } = pins()
+    // Without pins, `volatile-ttl` would evict held locks before anything else.
+    const keepsDay = !this.keepsMarkBesideKeys || evictsBy === "volatile-ttl"
+    const mode = isOn ? "rp" : mayRemain ? (keepsDay ? "s" : "rs") : keepsDay ? "r" : "rw"
+    return `highwater ${mode} ${this.isClustered ? highWater.beside(key) : highWater.ofServer}`
   }
 
   /** A server that has forgotten one script has probably forgotten all. */

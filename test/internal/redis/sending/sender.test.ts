@@ -64,7 +64,7 @@ const setup = ({ isClusterNode = false, routesItself = false, writesLate = false
     isClusterNode,
     identity: () => ({ isClustered: false, evictsBy: undefined }),
     highWater: undefined,
-    pins: () => ({ isOn: false, evictsBy: undefined }),
+    pins: () => ({ isOn: false, mayRemain: false, evictsBy: undefined }),
     addGrace: () => {}
   })
   const options = { link: { send }, server, soon, writesLate }

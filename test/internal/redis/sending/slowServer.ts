@@ -108,14 +108,12 @@ export const connect = (
     const link = yield* Link.make({ client: server as unknown as Client, owned: false }, commandTimeout)
     const subscriber = { inbox: new Inbox(), flightInbox: new Inbox(), probe: Effect.void }
     const common = { commandTimeout, fork, subscriber, unansweredMax, prefix: "dlock" } as RedisStore.Common
-    const { pins, store } = RedisStore.makeWith(common, {
+    const { store } = RedisStore.makeWith(common, {
       ...{ link, epoch: link.epoch, now: () => timeline.now, serverClock: makeServerClock() },
       unanswered: makeUnanswered(link.epoch, () => 0, 0),
       // Such a client gets no batches, which the model cannot read.
       clusterClient: { clientOfServer: () => undefined, hasSlotOf: () => true }
     })
-    // The model evicts nothing. Otherwise the store would send a script to find that out.
-    pins.onServer(undefined)
     return { dlock: yield* Assembly.make(store, { commandTimeout }), logs, server }
   })
 

@@ -133,7 +133,8 @@ return function(inbox)
       end
     end
   end
-  withPins()
+  ---@rare
+  if pinsKey then withPins() end
   if not answers then return nowMicros end
   for i = 1, count do answers[i] = answers[i] or DONE end
   return cjson.encode({ text(now), microDigits, answers })

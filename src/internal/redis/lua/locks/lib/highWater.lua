@@ -1,20 +1,25 @@
 --- R65 (the high-water mark): one hash stands for the last fences of all records that have expired.
 ---
---- One argument follows the script's own, before that of a grace: the word `highwater`, `rw`, `rp` or `r`, and the
---- name. The name is not among the KEYS, because an ACL or a proxy that refuses it would then refuse the whole script.
---- For the same reason, every command on it uses pcall.
+--- One argument follows the script's own, before that of a grace: the word `highwater`, a mode, and the name. The
+--- name is not among the KEYS, because an ACL or a proxy that refuses it would then refuse the whole script. For the
+--- same reason, every command on it uses pcall.
+---
+--- - `rw` reads and raises the mark, and `r` only reads it.
+--- - `rp` is like `rw`, and pins (R86, pins).
+--- - `rs` and `s` are like `rw` and `r`, and sweep the pins that remain from earlier.
 
 highWaterArgument = ARGV[hasGraceArgument and #ARGV - 1 or #ARGV]
 
--- R86 (pins): `rp` is like `rw`, on a server that may evict keys with an expiry.
-isPinning = string.sub(highWaterArgument, 1, 13) == "highwater rp "
+-- The argument up to the name, if the mode has two letters. A pattern would take longer.
+highWaterMode = string.sub(highWaterArgument, 1, 13)
 
 -- Whether the mark may stand for the records that this script writes.
-mayRaiseHighWater = isPinning or string.sub(highWaterArgument, 1, 13) == "highwater rw "
+mayRaiseHighWater = highWaterMode == "highwater rw " or highWaterMode == "highwater rp "
+  or highWaterMode == "highwater rs "
 
 -- The name of the mark, if there is one.
 highWaterKey = mayRaiseHighWater and string.sub(highWaterArgument, 14)
-  or string.match(highWaterArgument, "^highwater r (.+)$")
+  or string.match(highWaterArgument, "^highwater [rs] (.+)$")
 
 -- The mark as this script found it, and as it is now. Both are nil until it is read, and false if it is refused.
 highWaterFound, highWater = nil, nil
