@@ -50,9 +50,12 @@ const testsThat = async (verdict: "passed" | "failed", args: ReadonlyArray<strin
   )
 }
 
+/** Vitest joins the titles of suites and tests with ` > `, where a recorded title has only a space. */
+const patternOf = ({ title }: Test): string => `${title.replace(/[^\w\s]/g, ".").replaceAll(" ", " (?:> )?")}$`
+
 const selecting = (tests: ReadonlyArray<Test>): ReadonlyArray<string> => [
   ...new Set(tests.map(({ file }) => file)),
-  `--testNamePattern=${tests.map(({ title }) => `${title.replace(/[^\w\s]/g, ".")}$`).join("|")}`
+  `--testNamePattern=${tests.map(patternOf).join("|")}`
 ]
 
 const failsAlone = async (test: Test): Promise<boolean> =>
@@ -85,6 +88,7 @@ const inStore = (...names: ReadonlyArray<string>): ReadonlyArray<string> => name
 /** Where to search for a mistake in TypeScript, among the tests that name its rule. The first match counts. */
 const suitesOfTypeScript: ReadonlyArray<readonly [source: RegExp, ...suites: ReadonlyArray<string>]> = [
   [/\/nodeRedis\./, "test/system/clients/promises.test.ts"],
+  [/\/leases\/pins\./, "test/store/pinning.test.ts"],
   [/\/redis\/cluster\//, "test/system/servers/strangers.test.ts"],
   [
     /\/redis\//,
@@ -103,6 +107,7 @@ const suitesOf = ({ file, rule }: Mutation): ReadonlyArray<ReadonlyArray<string>
     const [, ...files] = suitesOfTypeScript.find(([source]) => source.test(file))!
     return files.map((one) => [one, `--testNamePattern=${rule}`])
   }
+  if (rule === "R86") return [inStore("pin", "volatile")]
   if (/\/(flight|join|finish|readCached)\w*\.lua/.test(file)) return [inStore("flights"), ["test/api/fanout"]]
   const general = [inStore("redis.", "grace"), inStore("copies", "refusals", "scripts", "leftoverKeys", "permissions")]
   const ofShortcuts = inStore("batches", "shortcuts")

@@ -245,7 +245,21 @@ export const mutations: ReadonlyArray<Mutation> = [
     ["a record expires before its last fence", "R65", "numberOf(last) > ends * 1000", "false"],
     ["a record claims the expiry that it had", "R21", "  lock.till = till\n", ""]
   ]),
+  ...inFile("locks/lib/pins.lua", [
+    [
+      "one shortcut spares a whole batch the review of its pins",
+      "R86",
+      "2 * (pinnedLocks + unpinnedLocks) < #KEYS",
+      "pinnedLocks + unpinnedLocks == 0"
+    ],
+    ["one release spares a whole batch the sweep", "R86", "2 * unpinnedLocks >= #KEYS", "unpinnedLocks > 0"],
+    ["a sweep without pins keeps the pin of a held lock", "R86", "if isPinning() and till and", "if till and"]
+  ]),
+  ...inRedis("leases/pins.ts", [
+    ["a new server inherits the refusal of pins", "R86", "    this.#isRefused = false\n", ""]
+  ]),
   ...inFile("locks/lib/free.lua", [
+    ["a busy key is unpinned without its expiry", "R86", "record, not idleState and till)", "record, false)"],
     ["a lock counts as free that somebody holds", "order", "not found[2] and found[1]", "found[1]"],
     ["a free lock is forgotten while it is held", "R44", "state and prepareGrant(expiry, ends, fence)", "expiry"],
     ["a lock whose record was evicted is new", "R46", "\"EXISTS\", record, order)", "\"EXISTS\", record)"],
