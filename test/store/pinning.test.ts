@@ -1,11 +1,11 @@
 /** R86 (pins): how a process decides whether to pin, and how it changes that decision. */
+import * as TestEdition from "#test-edition"
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import * as Lua from "../../src/internal/redis/lua/generated.js"
 import type { Command } from "../support/commandProxy.js"
 import { commandProxy, refusal } from "../support/commandProxy.js"
-import * as TestEdition from "../support/edition.js"
 import { Redis } from "../support/lua/redis.js"
 import { redisWith } from "../support/redisServer.js"
 import { until } from "../support/until.js"

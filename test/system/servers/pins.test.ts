@@ -1,7 +1,7 @@
 /** R86 (pins) on a cluster, where each slot has its own set. */
+import * as TestEdition from "#test-edition"
 import { assert } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import * as TestEdition from "../../support/edition.js"
 import { serve, test } from "../../support/faults.js"
 import { ask, oneEndpoint } from "./topologies.js"
 
