@@ -190,6 +190,13 @@ export interface Server {
    * @since 4.20.0
    */
   readonly grace?: Duration.Duration
+  /**
+   * Why it has no grace period by default, so that a restart or a failover can give a lock a second holder. Absent
+   * otherwise.
+   *
+   * @since 4.21.0
+   */
+  readonly noGrace?: string
   /** Why a server of a quorum does not respond, while a majority does. Nothing else is known of it then. */
   readonly failure?: string
 }

@@ -71,8 +71,8 @@ export class LeaseJudge {
     return this.progress.get(token)?.wasOnlyQueued === true || this.excused.has(token)
   }
 
-  onAnswered({ claims, metadata, token }: AcquireRequest, { _tag }: AcquireAnswer): void {
-    if (_tag === "Refused") {
+  onAnswered({ claims, metadata, token, wait }: AcquireRequest, { _tag }: AcquireAnswer): void {
+    if (_tag === "Refused" || _tag === "InGrace" && !wait) {
       this.refused.add(token)
       for (const claim of claims) this.judge.tokens.get(token)?.gone.add(nameOf(claim))
     }

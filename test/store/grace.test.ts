@@ -3,8 +3,9 @@ import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import { randomUUID } from "node:crypto"
+import { graceMillisIn } from "../../src/internal/port/store.js"
 import { slotOf, tagOf } from "../../src/internal/redis/driver/slots.js"
-import type { Identity } from "../../src/internal/redis/leases/watch.js"
+import type { KnownServer } from "../../src/internal/redis/lua/generated.js"
 import { makeAgingServer } from "../support/agingServer.js"
 import { redisUrl } from "../support/needs.js"
 import { connectRedis, openClient } from "./backends.js"
@@ -42,17 +43,21 @@ describe("a server that may have started anew", () => {
       waiting(yield* plain.lock("B"))
       held(yield* young.refresh("A"))
       yield* young.leave("A")
-      const { holder } = waiting(yield* young.refresh("B"))
+      const { graceMillis, holder } = waiting(yield* young.refresh("B"))
       // A clock may be a hundredth too fast.
-      almost(holder?.endsMillis, 1.01 * long)
-      assert.strictEqual(holder?.shutBy, "graceAfterRestart")
-      assert.deepInclude(refused(yield* young.once("A3", { key: "free" }))[0].holder, { shutBy: "graceAfterRestart" })
+      almost(graceMillis, 1.01 * long)
+      assert.isUndefined(holder)
+      assert.strictEqual((yield* young.once("A3", { key: "free" }))._tag, "InGrace")
       // R24: unless a majority of servers has it.
       const proven = { ...young.request("P", false, { key: "proven" }), fence: 7, isProven: true }
       assert.strictEqual((yield* young.store.acquire(proven)).answer._tag, "Granted")
       // The later end counts: here that of the lease.
       held(yield* young.refresh("A2", { key: "other", ttl: 2 * long }))
-      assert.isUndefined(refused(yield* young.once("B2", { key: "other" }))[0].holder?.shutBy)
+      assert.isDefined(refused(yield* young.once("B2", { key: "other" }))[0].holder)
+      // A request for several keys names only those that have a holder.
+      const both = [young.request("B3", false, { key: "free" }), young.request("B3", false, { key: "other" })]
+      const { answer } = yield* young.store.acquire({ ...both[0]!, claims: both.flatMap(({ claims }) => claims) })
+      assert.deepStrictEqual(refused(answer).map(({ key }) => key), ["other"])
       held(yield* old.refresh("B"))
       granted(yield* old.once("A3", { key: "free" }))
     }))
@@ -78,12 +83,11 @@ describe("a server that may have started anew", () => {
       const causesFor = (permits: number) =>
         Effect.gen(function*() {
           const [token, terms] = [`for ${permits}`, { limit: 3, permits }]
-          const [blocker] = refused(yield* young.once(token, terms))
-          const answers = [blocker, waiting(yield* young.lock(token, terms)), waiting(yield* young.refresh(token))]
-          return answers.map(({ holder }) => holder?.shutBy)
+          const answers = [yield* young.once(token, terms), yield* young.lock(token, terms), yield* young.refresh(token)]
+          return answers.map((answer) => `${answer._tag} ${graceMillisIn(answer) ? "grace" : "holder"}`)
         })
-      assert.deepStrictEqual(yield* causesFor(2), Array(3).fill("graceAfterRestart"))
-      assert.deepStrictEqual(yield* causesFor(3), Array(3).fill(undefined))
+      assert.deepStrictEqual(yield* causesFor(2), ["InGrace grace", "Waiting grace", "Waiting grace"])
+      assert.deepStrictEqual(yield* causesFor(3), ["Refused holder", "Waiting holder", "Waiting holder"])
     }))
 
   it.live("R24, R42: A server does not adopt a fence that is older than the end of its grace, because it may have lost a higher one", () =>
@@ -105,7 +109,7 @@ describe("a server that may have started anew", () => {
       yield* plain.store.leave([{ target: target("k"), token: "A", reserveMillis: long }])
       const adopt = (by: Client) =>
         Effect.map(by.store.acquire({ ...by.request("B", false), adopts: "A" }), ({ answer }) => answer)
-      refused(yield* adopt(young))
+      assert.strictEqual((yield* adopt(young))._tag, "InGrace")
       granted(yield* adopt(old))
     }))
 
@@ -121,7 +125,7 @@ describe("a server that may have started anew", () => {
       const adopt = (by: Client, adopts: string) =>
         Effect.map(by.store.acquire({ ...by.request(`${adopts}2`, false, terms), adopts }), ({ answer }) => answer)
       for (const token of ["A", "B"]) {
-        assert.deepInclude(refused(yield* adopt(young, token))[0].holder, { shutBy: "graceAfterRestart" })
+        assert.strictEqual((yield* adopt(young, token))._tag, "InGrace")
       }
       const { holders } = yield* plain.inspect()
       assert.lengthOf(holders, 2)
@@ -135,7 +139,7 @@ describe("a server that may have started anew", () => {
       const member = yield* connect(long, "Emptied")
       granted(yield* member.once("A", { key: "before" }))
       yield* loseNote
-      assert.deepInclude(refused(yield* member.once("B"))[0].holder, { shutBy: "graceAfterRestart" })
+      assert.strictEqual((yield* member.once("B"))._tag, "InGrace")
       granted(yield* old.once("C"))
     }))
 
@@ -151,13 +155,15 @@ describe("a server that may have started anew", () => {
     }))
 })
 
-const unknown = { run: "", former: "", history: "", node: "", createdAt: "", replacedAt: 0 }
+type Identity = Omit<KnownServer, "unseenMillis" | "watchedMillis">
+
+const unknown: Identity = { run: "", former: "", history: "", node: "", createdAt: "", replacedAt: 0, graceMillis: 0 }
 
 interface Asking {
   readonly expires?: boolean
   readonly isReadOnly?: boolean
   readonly losesWithData?: boolean
-  readonly mayMove?: boolean
+  readonly graceMillis?: number
   readonly unseenMillis?: number
 }
 
@@ -166,9 +172,9 @@ const make = () => {
   const server = makeAgingServer(() => clock.millis)
   /** A process reports how long it has watched the server that an earlier answer named. */
   const ask = (watchedMillis: number, seen: Identity = unknown, options: Asking = {}) => {
-    const { expires = false, isReadOnly = false, losesWithData = false, mayMove = false, unseenMillis = 0 } = options
-    const known = { ...seen, watchedMillis, unseenMillis, mayMove }
-    const answer = server.age({ keys: ["server"], known, losesWithData, expires, isReadOnly, graceMillis: 0 })
+    const { expires = false, graceMillis = 0, isReadOnly = false, losesWithData = false } = options
+    const known = { ...seen, watchedMillis, unseenMillis: options.unseenMillis ?? (seen === unknown ? -1 : 0) }
+    const answer = server.age({ keys: ["server"], known, losesWithData, expires, isReadOnly, graceMillis })
     return answer._tag === "Age" ? answer : assert.fail(answer._tag)
   }
   /** How long ago the server has replaced another, or `undefined` without evidence of that. */
@@ -204,6 +210,15 @@ describe("the note about how long a server was watched", () => {
     // Redis forgets its former primary when it has had no replica for an hour.
     Object.assign(about, { former: "00", history: "4" })
     assert.strictEqual(ask(200, third).watchedMillis, 200)
+  })
+
+  it("R42: The note starts anew if the address has come back since the note was created", () => {
+    const { ask, clock } = make()
+    const other = { ...ask(500, ask(0)), run: "b", history: "2" }
+    clock.millis += 20_000
+    assert.strictEqual(ask(0, other, { unseenMillis: 30_000 }).watchedMillis, 500)
+    assert.strictEqual(ask(0, other, { unseenMillis: 10_000 }).watchedMillis, 0)
+    assert.strictEqual(ask(0).watchedMillis, 0)
   })
 
   it("The note can be lost without harm, except in a quorum, where a lost note means lost leases", () => {
@@ -257,13 +272,33 @@ describe("the evidence that a server has replaced another", () => {
     assert.strictEqual(redis.call("EXISTS", "server"), 0)
     Object.assign(about, restarted)
     assert.isUndefined(replaced())
-    // The uptime may be a second too long.
+    // The uptime does not say since when it has had the address.
     const second = ask(0, seen, { isReadOnly: true, unseenMillis: 5_000 })
-    assert.strictEqual(second.replacedMillis, 3_000)
+    assert.strictEqual(second.replacedMillis, 0)
     clock.millis += 500
-    assert.strictEqual(replaced(), 3_500)
+    assert.strictEqual(replaced(), 500)
     redis.database.clear()
-    assert.strictEqual(replaced(second), 3_500)
+    assert.strictEqual(replaced(second), 500)
+  })
+
+  it("G117, R42: Such a process counts from the note only if that dates from after it last saw its own server", () => {
+    const { about, ask, clock, replaced } = make()
+    const seen = ask(0)
+    Object.assign(about, restarted)
+    // This new process goes by the uptime.
+    assert.strictEqual(replaced(), 3_000)
+    clock.millis += 20_000
+    assert.strictEqual(replaced(seen, { unseenMillis: 30_000 }), 20_000)
+    assert.strictEqual(replaced(seen, { unseenMillis: 20_000 }), 0)
+  })
+
+  it("G117, R42: A replication ID of zeros is no evidence of the same server", () => {
+    const { about, ask } = make()
+    about.history = "000"
+    const seen = ask(0)
+    assert.isTrue(ask(0, seen).isKnown)
+    about.run = "b"
+    assert.isFalse(ask(0, seen).isKnown)
   })
 
   it("G82, R42: A clock that steps back to before the replacement costs only one more grace", () => {
@@ -275,13 +310,6 @@ describe("the evidence that a server has replaced another", () => {
     assert.strictEqual(replaced(), 0)
     clock.millis += 500
     assert.strictEqual(replaced(), 500)
-  })
-
-  it("G117, R42: A server that was running while the process saw another one has replaced it only now", () => {
-    const { about, ask, replaced } = make()
-    const seen = ask(0)
-    Object.assign(about, restarted)
-    assert.strictEqual(replaced(seen, { unseenMillis: 2_000 }), 0)
   })
 
   it("G117, R42: A note that names another server is evidence, from the restart on, or from now after a promotion", () => {
@@ -300,24 +328,46 @@ describe("the evidence that a server has replaced another", () => {
       ["no move of the slot", { node: "n2" }, undefined]
     ] as const
   ) {
-    for (const witness of ["note", "caller's client"]) {
-      it(`G117, R42: In a cluster, the ${witness} takes ${what} for a replacement`, () => {
-        const { about, ask, redis, replaced } = make()
-        about.node = "n1"
-        const seen = ask(0)
-        Object.assign(about, restarted, next)
-        if (witness !== "note") redis.database.clear()
-        const known = witness === "note" ? unknown : seen
-        assert.strictEqual(replaced(known, { mayMove: true, unseenMillis: 5_000 }), expected)
-      })
-    }
+    it(`G117, R42: In a cluster, the note takes ${what} for a replacement`, () => {
+      const { about, ask, replaced } = make()
+      about.node = "n1"
+      ask(0)
+      Object.assign(about, restarted, next)
+      assert.strictEqual(replaced(), expected)
+    })
   }
 
-  it("R21, R42: The note of the default grace expires a day after its last use", () => {
+  it("R21, R42: The note of the default grace expires 40 days after its last use", () => {
     const { ask, clock, redis } = make()
     const seen = ask(0, unknown, { expires: true })
     clock.millis += 1_000
     ask(0, seen, { expires: true })
-    assert.strictEqual(redis.call("PTTL", "server"), 86_400_000)
+    assert.strictEqual(redis.call("PTTL", "server"), 40 * 86_400_000)
+  })
+})
+
+describe("the longest grace in the note", () => {
+  it("G117, R42: It survives a replacement, in the data or in a process", () => {
+    const { about, ask, redis } = make()
+    ask(0, unknown, { graceMillis: 30_000 })
+    const seen = ask(0, unknown, { graceMillis: 10_000 })
+    Object.assign(about, { run: "b", history: "2" })
+    assert.strictEqual(ask(0, unknown, { graceMillis: 10_000 }).graceMillis, 30_000)
+    redis.database.clear()
+    ask(0, seen, { isReadOnly: true })
+    assert.strictEqual(ask(0, unknown, { graceMillis: 10_000 }).graceMillis, 30_000)
+  })
+
+  it("R42: It gives way to a shorter one a day after its last use, although processes remember it", () => {
+    const { ask, clock } = make()
+    let seen = ask(0, unknown, { graceMillis: 30_000 })
+    const lengths = [43_200_000, 43_200_000, 1].map((millis) => {
+      clock.millis += millis
+      seen = ask(0, seen, { graceMillis: 10_000 })
+      return seen.graceMillis
+    })
+    assert.deepStrictEqual(lengths, [30_000, 30_000, 10_000])
+    clock.millis += 2 * 86_400_000
+    assert.strictEqual(ask(0, unknown, { isReadOnly: true }).graceMillis, 10_000)
   })
 })

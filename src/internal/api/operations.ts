@@ -21,8 +21,9 @@ export const health = ({ scheduler, store }: Engine): Effect.Effect<Operations.H
   Effect.map(store.servers, (servers) => ({
     isSubscribed: scheduler.subscribed,
     // The store reports more fields than the public type has.
-    servers: servers.map(({ address, evictsBy, failure, graceMillis, isReplica, version }) => ({
+    servers: servers.map(({ address, evictsBy, failure, graceMillis, isReplica, noGrace, version }) => ({
       ...{ address, version, isReplica, evictsBy, ...graceOf(graceMillis) },
+      ...(noGrace === undefined ? {} : { noGrace }),
       ...(failure === undefined ? {} : { failure })
     }))
   }))

@@ -24,7 +24,8 @@ import * as Result from "effect/Result"
 import type { BackendError } from "../../DlockError.js"
 import { defined } from "../diagnostics/assert.js"
 import { mayHaveRun } from "../port/errors.js"
-import type { Acquired, AcquireRequest, Answer, Blocker, Store, Target } from "../port/store.js"
+import type { Acquired, AcquireRequest, Answer, InGrace, Refused, Store, Target } from "../port/store.js"
+import { isTurnedDown } from "../port/store.js"
 import * as Limits from "../timing/limits.js"
 import type { Ballot, Vote } from "./ballot.js"
 import { remainingOf, voteOf } from "./ballot.js"
@@ -38,7 +39,7 @@ export type Verdict =
    */
   | {
     readonly _tag: "Lost"
-    readonly blocker: Blocker | undefined
+    readonly refusal: Refused | InGrace | undefined
     readonly isHeld: boolean
     readonly retryMillis: number
   }
@@ -78,7 +79,7 @@ export const elect = (context: ElectionContext, ballot: Ballot, own: Vote): Effe
     if (!context.isWanted(ballot)) return Effect.succeed({ _tag: "Moved" })
     // Two concurrent elections would return each other's grants.
     if (ballot.isElecting) {
-      return Effect.succeed({ _tag: "Lost", blocker: undefined, isHeld: false, retryMillis: Limits.voteBackoffMillis })
+      return Effect.succeed({ _tag: "Lost", refusal: undefined, isHeld: false, retryMillis: Limits.voteBackoffMillis })
     }
     ballot.isElecting = true
     return Effect.ensuring(
@@ -113,7 +114,8 @@ export const answerOf = ({ majority }: Members, ballot: Ballot, verdict: Verdict
       }
     case "Lost": {
       // The engine refreshes, and so starts the next election, when the lease of this holder ends (R10, dead holders).
-      const { fence = 0, metadata = "" } = verdict.blocker?.holder ?? {}
+      const { refusal } = verdict
+      const { fence = 0, metadata = "" } = refusal?._tag === "Refused" && refusal.blockers[0].holder || {}
       const holder = { endsMillis: verdict.retryMillis, fence, metadata }
       return { _tag: "Waiting", remainingMillis: ballot.request.livenessMillis, lastFence: 0, rank: 0, holder }
     }
@@ -199,28 +201,28 @@ const onOtherReply = (
   if (Result.isFailure(reply)) return repairs.later(ballot, member, reply.failure)
   const { answer } = reply.success
   if (answer._tag === "Granted") return hasFences(won.fences)(answer) ? undefined : repairs.raiseFences(ballot, member)
-  if (answer._tag === "Refused") ballot.forgetName(member)
+  if (isTurnedDown(answer)) ballot.forgetName(member)
   repairs.grant(ballot, member, remainingOf(won.votes, members.majority, members.now()))
 }
 
 const lose = (context: ElectionContext, ballot: Ballot, answers: Answers<Acquired>): Verdict => {
   const { members, random } = context
   const { anchor, key } = ballot
-  const blockers: Array<Blocker> = []
+  const refusals: Array<Refused | InGrace> = []
   for (const member of members.indices) {
     if (member === anchor || ballot.nameAt(member) === undefined) continue
     const answer = answers.received.get(member)?.answer
-    if (answer?._tag === "Refused") blockers.push(answer.blockers[0])
-    if (answer?._tag === "Refused" || answers.failed.get(member)?.outcome === "NotApplied") ballot.forgetName(member)
+    if (isTurnedDown(answer)) refusals.push(answer)
+    if (isTurnedDown(answer) || answers.failed.get(member)?.outcome === "NotApplied") ballot.forgetName(member)
     else context.leaveMember(ballot, member)
   }
   const error = members.noQuorumError(key, answers)
-  const [blocker] = blockers
-  if (blocker !== undefined && members.anchorOf(key) !== anchor) return { _tag: "Moved" }
+  const [refusal] = refusals
+  if (refusal !== undefined && members.anchorOf(key) !== anchor) return { _tag: "Moved" }
   // The anchor has answered too.
   if (1 + answers.received.size < members.majority) return { _tag: "Failed", error }
   const retryMillis = random() * Math.min(Limits.voteBackoffMillisMax, Limits.voteBackoffMillis * 2 ** ballot.round++)
-  return { _tag: "Lost", blocker, isHeld: blockers.length >= members.majority, retryMillis }
+  return { _tag: "Lost", refusal, isHeld: refusals.length >= members.majority, retryMillis }
 }
 
 export const hasFences = (fences: ReadonlyArray<number>) => (vote: Pick<Vote, "fences">): boolean =>

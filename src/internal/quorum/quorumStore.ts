@@ -20,12 +20,11 @@ import type {
   AcquireRequest,
   Answer,
   Gone,
-  Holder,
   RefreshItem,
   Store,
   Waiting
 } from "../port/store.js"
-import { isGrace } from "../port/store.js"
+import { graceMillisIn } from "../port/store.js"
 import type { Stores } from "../port/stores.js"
 import { currentFiber, makeFork } from "../runtime/fibers.js"
 import { makeAlarm } from "../timing/alarm.js"
@@ -172,8 +171,9 @@ class QuorumStore implements Stores {
         case "Waiting":
           return Effect.succeed({ ...acquired, answer: this.queued(anchor, answer) })
         case "Refused":
+        case "InGrace":
           this.ballots.delete(request.token)
-          if (this.isInGrace(anchor, answer.blockers[0].holder)) return Effect.succeed(gone)
+          if (this.isInGrace(anchor, answer)) return Effect.succeed(gone)
           return Effect.map(
             isMajorityWith(this.members, anchor, firstClaim(request), request.ttlMillis),
             (isMajority) => isMajority ? acquired : gone
@@ -207,18 +207,19 @@ class QuorumStore implements Stores {
       const { remainingMillis } = answer
       return Effect.succeed(acquiredAs({ _tag: "Granted", remainingMillis, fences: verdict.fences }, acquired))
     }
-    if (verdict._tag === "Lost" && !ballot.request.wait && verdict.blocker !== undefined) {
+    if (verdict._tag === "Lost" && !ballot.request.wait && verdict.refusal !== undefined) {
       // The engine does not leave for a refused token, so the store does.
       this.leaves.leaveMember(ballot, ballot.anchor, ballot.request.leftovers)
       this.ballots.delete(ballot.request.token)
-      return Effect.succeed(acquiredAs({ _tag: "Refused", blockers: [verdict.blocker] }, acquired))
+      return Effect.succeed(acquiredAs(verdict.refusal, acquired))
     }
     return Effect.succeed(answer._tag === "Waiting" && ballot.request.wait ? acquiredAs(answer, acquired) : gone)
   }
 
   /** R42 (restart grace): a caller does not wait for a restarted member if another one grants new locks. */
-  private isInGrace(member: number, holder: Holder | undefined): boolean {
-    return isGrace(holder) && this.members.noteGrace(member, holder.endsMillis)
+  private isInGrace(member: number, answer: AcquireAnswer): boolean {
+    const graceMillis = graceMillisIn(answer)
+    return graceMillis !== undefined && this.members.noteGrace(member, graceMillis)
   }
 
   /**
@@ -226,7 +227,7 @@ class QuorumStore implements Stores {
    * capped.
    */
   private queued(anchor: number, answer: Waiting): Waiting | Gone {
-    if (this.isInGrace(anchor, answer.holder)) return { _tag: "Gone" }
+    if (this.isInGrace(anchor, answer)) return { _tag: "Gone" }
     return this.messages.isSubscribed(anchor)
       ? answer
       : { ...answer, remainingMillis: Math.min(answer.remainingMillis, 3 * unsubscribedHeartbeatMillis) }

@@ -1,6 +1,5 @@
 /** R42 (restart grace): a call that would skip its work for a held key must not skip it for a grace. */
 import { assert, describe } from "@effect/vitest"
-import * as Arr from "effect/Array"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import { Dlock } from "../../../src/index.js"
@@ -19,10 +18,8 @@ const serveAfter = (endsAt: number) =>
     const acquire: Store["acquire"] = (request) =>
       Effect.flatMap(now, (at) => {
         if (at >= endsAt) return store.acquire(request)
-        const endsMillis = Math.min(endsAt - at, graceMillis)
-        const holder = { endsMillis, fence: 0, metadata: "", shutBy: "graceAfterRestart" } as const
-        const blockers = Arr.of({ key: request.claims[0]!.key, holder })
-        return Effect.succeed<Acquired>({ answer: { _tag: "Refused", blockers }, formerLimits: [] })
+        const answer = { _tag: "InGrace", graceMillis: Math.min(endsAt - at, graceMillis) } as const
+        return Effect.succeed<Acquired>({ answer, formerLimits: [] })
       })
     return yield* Assembly.make({ ...store, acquire }, { commandTimeout })
   })

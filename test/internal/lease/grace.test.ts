@@ -11,7 +11,7 @@ import { commandTimeoutMillis, granted, settleFibers, setup, waiting } from "./f
 const graceMillis = 3_000
 const stepMillis = 50
 
-const grace = (endsMillis: number): Holder => ({ endsMillis, fence: 0, metadata: "", shutBy: "graceAfterRestart" })
+const inGrace = (graceMillis: number): AcquireAnswer => ({ _tag: "InGrace", graceMillis })
 const refusedBy = (holder: Holder): AcquireAnswer => ({ _tag: "Refused", blockers: [{ key: "k", holder }] })
 
 /** Gives each request of one call the answer for its time. Returns the result of the call, and when it has asked. */
@@ -49,7 +49,7 @@ const isOutage = (error: BackendError | LockAcquisitionError | undefined): void 
 
 describe("a call during a grace", () => {
   const thenAnswer = (answer: AcquireAnswer) => (millis: number) =>
-    millis < graceMillis ? refusedBy(grace(graceMillis - millis)) : answer
+    millis < graceMillis ? inGrace(graceMillis - millis) : answer
 
   it.effect("G117, R42: One that does not queue asks less and less often, and gets the lock as the grace ends", () =>
     Effect.gen(function*() {
@@ -68,7 +68,7 @@ describe("a call during a grace", () => {
 
   it.effect("G117, R42: One that does not queue gives up after one grace and a `commandTimeout`", () =>
     Effect.gen(function*() {
-      const { endedAt, error } = yield* run({ waits: false }, () => refusedBy(grace(graceMillis)))
+      const { endedAt, error } = yield* run({ waits: false }, () => inGrace(graceMillis))
       isOutage(error)
       assert.strictEqual(endedAt, graceMillis + commandTimeoutMillis)
     }))
@@ -76,23 +76,24 @@ describe("a call during a grace", () => {
   for (const waits of [false, true]) {
     it.effect(`G117, R42: One that ${waits ? "queues" : "does not queue"} fails as in an outage when its \`wait\` ends`, () =>
       Effect.gen(function*() {
-        const answer = waits ? () => waiting({ holder: grace(graceMillis) }) : thenAnswer(granted(7))
+        const answer = waits ? () => waiting({ holder: undefined, graceMillis }) : thenAnswer(granted(7))
         const { endedAt, error } = yield* run({ waits, waitMillis: 1_000 }, answer)
         isOutage(error)
         assert.strictEqual(endedAt, 1_000)
       }))
   }
 
-  it.effect("R42: One for several keys is refused at once if one of them has a holder", () =>
-    Effect.gen(function*() {
-      const { endedAt, error } = yield* run({ waits: false }, () => ({
-        _tag: "Refused",
-        blockers: [{ key: "k", holder: grace(graceMillis) }, {
-          key: "held",
-          holder: { endsMillis: 1, fence: 1, metadata: "" }
-        }]
+  for (const waits of [false, true]) {
+    it.effect(`R42: One that ${waits ? "queues" : "does not queue"} asks again immediately if there is none after all, even after its \`wait\``, () =>
+      Effect.gen(function*() {
+        const { acquire, start } = yield* setup
+        const call = yield* start({ waits, waitMillis: 1 })
+        yield* TestClock.adjust(stepMillis)
+        for (const answer of [inGrace(0), granted(7)]) {
+          yield* settleFibers
+          acquire.calls.shift()!.reply(answer)
+        }
+        yield* Fiber.join(call)
       }))
-      assert.deepInclude(error, { _tag: "LockAcquisitionError", reason: "Held", key: "held" })
-      assert.strictEqual(endedAt, 0)
-    }))
+  }
 })

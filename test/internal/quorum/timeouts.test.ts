@@ -6,8 +6,7 @@ import { BackendError } from "../../../src/DlockError.js"
 import * as Memory from "../../../src/internal/memory/memoryStore.js"
 import { Members } from "../../../src/internal/quorum/members.js"
 import * as QuorumStore from "../../../src/internal/quorum/quorumStore.js"
-import * as Grace from "../../../src/internal/redis/leases/grace.js"
-import { Watch } from "../../../src/internal/redis/leases/watch.js"
+import * as Graces from "../../../src/internal/redis/grace/graces.js"
 import type { Age } from "../../../src/internal/redis/lua/generated.js"
 import type { Sender } from "../../../src/internal/redis/sending/sender.js"
 import * as Assembly from "../../../src/internal/service.js"
@@ -109,6 +108,7 @@ describe("R24: the silent members of a quorum", () => {
 
 const unwatched: Age = {
   _tag: "Age",
+  isKnown: true,
   run: "a",
   former: "",
   history: "",
@@ -128,9 +128,9 @@ describe("R42: the polls of `graceAfterRestart`", () => {
         const polls: Array<number> = []
         const send = ({ read }: { readonly read: (age: Age) => Effect.Effect<void> }) =>
           Effect.andThen(Effect.map(now, (at) => polls.push(at)), read(unwatched))
-        const grace = yield* Grace.make({ graceMillis })
+        const graces = yield* Graces.make({ graceMillis })
         // SAFETY: nothing else of it is used here.
-        new Watch(grace!, { sender: { send } as unknown as Sender, noteKey: () => "note", isIdentified: () => true })
+        graces!.add({ sender: { send } as unknown as Sender, noteKey: () => "note", hasSlotOf: () => true })
         yield* Effect.sleep(graceMillis + 3 * after)
         assert.deepStrictEqual([polls[2]! - polls[1]!, polls.at(-1)! - polls.at(-2)!], [during, after])
       }))

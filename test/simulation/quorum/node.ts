@@ -145,13 +145,12 @@ export class Node {
   /** Adds the grace period to an answer, as a real server reports it. */
   shown<A extends AcquireAnswer | Answer>(answer: A): A {
     const left = this.graceLeft()
-    const holderOf = (holder: Holder | undefined): Holder | undefined =>
-      left <= (holder?.endsMillis ?? 0)
-        ? holder
-        : { endsMillis: left, fence: 0, metadata: "", shutBy: "graceAfterRestart" }
-    if (answer._tag === "Waiting") return { ...answer, holder: holderOf(answer.holder) }
+    const outlasts = ({ holder }: { readonly holder: Holder | undefined }) => left <= (holder?.endsMillis ?? 0)
+    if (answer._tag === "Waiting" && !outlasts(answer)) return { ...answer, holder: undefined, graceMillis: left }
     if (answer._tag !== "Refused") return answer
-    return { ...answer, blockers: answer.blockers.map(({ holder, key }) => ({ key, holder: holderOf(holder) })) }
+    const blockers = answer.blockers.filter(outlasts)
+    // SAFETY: only an `AcquireAnswer` is `Refused`, and `InGrace` is one too.
+    return blockers.length > 0 ? { ...answer, blockers } : { _tag: "InGrace", graceMillis: left } as A
   }
 
   hasCronRecord(key: string): boolean {

@@ -84,7 +84,7 @@ export const mutations: ReadonlyArray<Mutation> = [
     ["a copy of an acquire acquires again", "copies", "isKnown or lock.entry or lock.holder == token", "isKnown"],
     ["one key of several is enough", "several keys", "fits = fits and lock.free >=", "fits = lock.free >="]
   ]),
-  ...inFile("locks/lib/grace.lua", [
+  ...inFile("grace/lib/grace.lua", [
     ["another process counts as the same server", "R42", "~= run then return false end", "~= run then end"],
     ["a promoted replica counts as the server that it was", "R42", "present == former or ", "true or "],
     [
@@ -94,7 +94,7 @@ export const mutations: ReadonlyArray<Mutation> = [
       "if false and createdAt"
     ]
   ]),
-  ...inFile("locks/age.lua", [
+  ...inFile("grace/age.lua", [
     ["the shortest time counts", "R42", "math.max(noted, watchedMillis)", "math.min(noted, watchedMillis)"],
     [
       "a process forgets the server that it has watched",

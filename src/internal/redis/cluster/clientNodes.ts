@@ -32,7 +32,11 @@ export const nodesOfClient = (client: Client, options: ClientOptions): Effect.Ef
     nodes.onRefresh()
     yield* listen(client, {
       refresh: nodes.onRefresh,
-      "-node": (node) => options.onGone(Driver.nodeAddress(node.options))
+      "-node": (node) => {
+        const address = Driver.nodeAddress(node.options)
+        options.graces?.onDisconnect(`${address.host}:${address.port}`)
+        options.onGone(address)
+      }
     })
     yield* Effect.addFinalizer(() => Effect.sync(() => nodes.close()))
     return nodes
@@ -68,7 +72,7 @@ class ClientNodes extends Router {
     readonly options: ClientOptions,
     now: () => number
   ) {
-    super(options.commandTimeout, now, options.onMoved)
+    super(options.commandTimeout, now, options)
     this.epoch = epochOf(cluster)
     // The slowest clock is the last one to reach the time limit of an acquire.
     const serverMillis = () => {
@@ -98,7 +102,7 @@ class ClientNodes extends Router {
       now: this.now,
       epoch: this.epoch,
       unanswered: this.unanswered,
-      node: { hashTag: (skipped) => this.hashTagIn(name, skipped) },
+      node: { name, hashTag: (skipped) => this.hashTagIn(name, skipped) },
       clusterClient: {
         clientOfServer: () => this.serverOf(name),
         hasSlotOf: (key) => this.cluster.slots[slotOf((this.cluster.options.keyPrefix ?? "") + key)]?.[0] === name
@@ -121,9 +125,9 @@ class ClientNodes extends Router {
     const owners = Array.from({ length: slotsCount }, (_, slot) => slots[slot]?.[0])
     const primaries = new Set(owners)
     for (const name of this.nodes.keys()) if (!primaries.has(name)) this.nodes.delete(name)
-    this.setOwners(owners)
     // R42 (restart grace): the grace of a server begins when it has a store, which must be before its first lock.
     for (const name of primaries) if (name !== undefined) this.storeAt(name)
+    this.setOwners(owners)
   }
 
   close(): void {

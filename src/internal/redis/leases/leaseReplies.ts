@@ -9,24 +9,28 @@ import { refusal } from "../sending/request.js"
 export const targetAt = <A extends Target>(targets: ReadonlyArray<A>, index: number): A =>
   defined(targets[index], "a reply names a lock of its request")
 
+const isGrace = ({ endsMillis, fence }: Lua.Blocker | Lua.Waiting): boolean => endsMillis >= 0 && fence === 0
+
 /** The lease that ends first, if there is one. */
 const holderOf = ({ endsMillis, fence, metadata }: Lua.Blocker | Lua.Waiting): Holder | undefined =>
-  endsMillis < 0
+  fence === 0
     ? undefined
     : fence > 0
     ? { endsMillis, fence, metadata }
-    : { endsMillis, fence: Math.abs(fence), metadata, shutBy: fence < 0 ? "lockDelay" : "graceAfterRestart" }
+    : { endsMillis, fence: -fence, metadata, shutBy: "lockDelay" }
 
 type AcquireReply = Lua.Granted | Lua.Waiting | Lua.Refused | Lua.Gone
 
 const acquireAnswer = (reply: AcquireReply, claims: ReadonlyArray<Claim>): AcquireAnswer => {
   if (reply._tag === "Waiting") return waitingOf(reply)
   if (reply._tag !== "Refused") return reply
-  const blockers = reply.blockers.map((blocker) => ({
+  const blockers = reply.blockers.filter((blocker) => !isGrace(blocker)).map((blocker) => ({
     key: targetAt(claims, blocker.claim).key,
     holder: holderOf(blocker)
   }))
-  return Arr.isArrayNonEmpty(blockers) ? { _tag: "Refused", blockers } : { _tag: "Gone" }
+  if (Arr.isArrayNonEmpty(blockers)) return { _tag: "Refused", blockers }
+  const [grace] = reply.blockers
+  return grace ? { _tag: "InGrace", graceMillis: grace.endsMillis } : { _tag: "Gone" }
 }
 
 export const acquiredOf = (reply: AcquireReply | Lua.Noted, claims: ReadonlyArray<Claim>): Acquired => {
@@ -44,7 +48,8 @@ const waitingOf = (reply: Lua.Waiting): Waiting => ({
   remainingMillis: reply.remainingMillis,
   lastFence: reply.lastFence,
   rank: reply.rank,
-  holder: holderOf(reply)
+  holder: holderOf(reply),
+  ...isGrace(reply) && { graceMillis: reply.endsMillis }
 })
 
 export const answerOf = (reply: Lua.Held | Lua.Waiting | Lua.Gone | Lua.Failed): Answer => {

@@ -4,6 +4,7 @@ import type { BackendError } from "../../../DlockError.js"
 import { defined } from "../../diagnostics/assert.js"
 import { nameOf } from "../../port/key.js"
 import type { Acquired, AcquireRequest, Claim, Failed, LeaveItem, Left, Store, Target } from "../../port/store.js"
+import { isTurnedDown } from "../../port/store.js"
 import type { Failure } from "../connection/failure.js"
 import * as Lua from "../lua/generated.js"
 import type { AnswerOf } from "../lua/script.js"
@@ -97,7 +98,7 @@ abstract class GrantRequest<In> implements Request<In, AcquireReply, Acquired> {
     const acquired = acquiredOf(reply, claims)
     // R15 (tombstones): the caller does not leave after a refusal, but an earlier copy of this acquire may still
     // arrive. This leave writes the tombstone.
-    return acquired.answer._tag === "Refused" && context.unanswered.tombstoneUntil(token) > 0
+    return isTurnedDown(acquired.answer) && context.unanswered.tombstoneUntil(token) > 0
       ? afterLeaving(context.sender.send(new Leave(context, claims.map((target) => ({ target, token })))), acquired)
       : Effect.succeed(acquired)
   }

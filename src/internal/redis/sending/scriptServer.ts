@@ -3,6 +3,8 @@ import type { Command } from "../connection/call.js"
 import type { Failure } from "../connection/failure.js"
 import * as Failures from "../connection/failure.js"
 import * as Tags from "../connection/tags.js"
+import type { Client } from "../driver/driver.js"
+import { keyOn } from "../driver/driver.js"
 import type { Server } from "../driver/server.js"
 import type { Script } from "../lua/script.js"
 import type { Reply } from "./delayWatch.js"
@@ -26,6 +28,8 @@ export interface Options {
   readonly pins: () => { readonly isOn: boolean; readonly mayRemain: boolean; readonly evictsBy: string | undefined }
   /** R42 (restart grace): adds how long the server was watched to a command. */
   readonly addGrace: (keys: Array<string>, args: Array<string | number>) => void
+  /** With a caller's cluster client: its connection to this server, while it has one. */
+  readonly clientOfServer?: (() => Client | undefined) | undefined
 }
 
 export class ScriptServer {
@@ -100,17 +104,24 @@ export class ScriptServer {
     const epoch = options.epoch()
     const isKnown = sentIn.get(script.sha) === epoch
     if (!isKnown) sentIn.set(script.sha, epoch)
+    // `defineCommand` would add a method to a client that may belong to the caller.
+    const send = (client: Client, tag: string, names = keys) =>
+      isKnown
+        ? client.evalsha(script.sha, keys.length, ...names, ...args, tag)
+        : client.eval(Tags.wrap(script.lua), keys.length, ...names, ...args, tag)
+    // R42 (restart grace): a cluster client would follow a redirection, and the process would watch the wrong server.
+    const clientOfServer = script.name === "age" ? options.clientOfServer : undefined
     return {
       isTagged: true,
       args,
       hasLongReply: longReplies.has(script.name),
       locate: script.locate,
       recoversFrom: this.forgetScriptsIfMissing,
-      // `defineCommand` would add a method to a client that may belong to the caller.
-      send: (client, tag) =>
-        isKnown
-          ? client.evalsha(script.sha, keys.length, ...keys, ...args, tag)
-          : client.eval(Tags.wrap(script.lua), keys.length, ...keys, ...args, tag)
+      send: clientOfServer === undefined ? send : (cluster, tag) => {
+        const server = clientOfServer()
+        if (server === undefined) return Promise.reject(Failures.slotUnassigned.cause)
+        return send(server, tag, keys.map((key) => keyOn(server, cluster, key)))
+      }
     }
   }
 

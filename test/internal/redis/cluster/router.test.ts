@@ -21,7 +21,7 @@ class OneStore extends Router {
 /** The first attempt fails, and the next is never answered. */
 const errorAfter = (failure: Failure, { isClosed = false, millisLeft = 0 }) =>
   Effect.gen(function*() {
-    const router = new OneStore(Duration.millis(millisLeft), () => 0, () => {})
+    const router = new OneStore(Duration.millis(millisLeft), () => 0, { graces: undefined, onMoved: () => {} })
     router.isClosed = isClosed
     const failed = Effect.fail(new BackendError({ operation: "acquire", ...failure }))
     const call = yield* Effect.forkChild(Effect.flip(router.run(0, (_, isFirst) => isFirst ? failed : Effect.never)))

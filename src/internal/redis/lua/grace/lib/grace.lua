@@ -10,7 +10,7 @@
 -- `info` is the reply to `INFO replication`.
 function isWatchedServer(info, run, former, history)
   -- No other primary has the same history. But it also changes when the first replica connects.
-  if string.match(info, "master_replid:(%w+)") == history then return true end
+  if history ~= "" and string.find(info, "master_replid:" .. history .. "\r", 1, true) then return true end
   if string.match(call("INFO", "server"), "run_id:(%w+)") ~= run then return false end
   local present = string.match(info, "master_replid2:(%w+)") or "0"
   -- After an hour without a replica, Redis forgets from which server it has taken over.
