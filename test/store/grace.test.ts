@@ -83,7 +83,11 @@ describe("a server that may have started anew", () => {
       const causesFor = (permits: number) =>
         Effect.gen(function*() {
           const [token, terms] = [`for ${permits}`, { limit: 3, permits }]
-          const answers = [yield* young.once(token, terms), yield* young.lock(token, terms), yield* young.refresh(token)]
+          const answers = [
+            yield* young.once(token, terms),
+            yield* young.lock(token, terms),
+            yield* young.refresh(token)
+          ]
           return answers.map((answer) => `${answer._tag} ${graceMillisIn(answer) ? "grace" : "holder"}`)
         })
       assert.deepStrictEqual(yield* causesFor(2), ["InGrace grace", "Waiting grace", "Waiting grace"])

@@ -54,7 +54,10 @@ export class Servers {
 
   constructor(readonly timeline: Timeline, readonly isCluster: boolean) {
     const primaries = (isCluster ? [1, 2, 3] : [1]).map((port) => this.start(port))
-    this.owners = Array.from({ length: slotsCount }, (_, slot) => primaries[Math.floor(slot / slotsCount * primaries.length)]!)
+    this.owners = Array.from(
+      { length: slotsCount },
+      (_, slot) => primaries[Math.floor(slot / slotsCount * primaries.length)]!
+    )
   }
 
   start(port: number, node?: string): Server {

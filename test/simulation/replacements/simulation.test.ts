@@ -100,42 +100,48 @@ const incidents: Record<string, Incident> = {
 for (const [what, { clients, first, prepare }] of Object.entries(incidents)) {
   describe.each(clients)(`${what}, with %s`, (client) => {
     for (let seed = 1; seed <= seeds; seed++) {
-      test(`G117, R42: The contender gets the lock after the holder has stopped: seed ${seed}`, (_, timeline) =>
-        Effect.gen(function*() {
-          const random = Random.make(seed)
-          const servers = new Servers(timeline, client !== "one server")
-          const holder = yield* start(servers, client, "holder")
-          yield* holder.use
-          first?.(servers)
-          const contender = yield* start(servers, client, "contender")
-          // Until the incident, no server has replaced another, so no call waits for a grace.
-          for (let uses = 1 + random.index(3); uses > 0; uses--) {
-            yield* Effect.andThen(contender.use, Effect.sleep(random.between(0, 2 * ttl)))
-          }
-          const strike = prepare(servers, servers.owners[100]!)
-          yield* Effect.andThen(Effect.sleep(random.between(0, 2 * ttl)), holder.use)
-          const job = Effect.andThen(Effect.sync(() => holder.network.isCut = true), Effect.never)
-          const stopped = yield* Effect.forkChild(Effect.andThen(Effect.flip(holder.dlock.withLock(job, key)), now))
-          yield* Effect.sleep(random.between(100, 1_000))
-          strike()
-          const struckAt = yield* now
-          const grantedAt = yield* contender.dlock.withLock(now, key)
-          assert.isAtLeast(grantedAt, yield* Fiber.join(stopped), "a lock has one holder")
-          assert.closeTo(grantedAt - struckAt, 1.01 * ttl + 500, 500, "the grace ends")
-        }))
+      test(
+        `G117, R42: The contender gets the lock after the holder has stopped: seed ${seed}`,
+        (_, timeline) =>
+          Effect.gen(function*() {
+            const random = Random.make(seed)
+            const servers = new Servers(timeline, client !== "one server")
+            const holder = yield* start(servers, client, "holder")
+            yield* holder.use
+            first?.(servers)
+            const contender = yield* start(servers, client, "contender")
+            // Until the incident, no server has replaced another, so no call waits for a grace.
+            for (let uses = 1 + random.index(3); uses > 0; uses--) {
+              yield* Effect.andThen(contender.use, Effect.sleep(random.between(0, 2 * ttl)))
+            }
+            const strike = prepare(servers, servers.owners[100]!)
+            yield* Effect.andThen(Effect.sleep(random.between(0, 2 * ttl)), holder.use)
+            const job = Effect.andThen(Effect.sync(() => holder.network.isCut = true), Effect.never)
+            const stopped = yield* Effect.forkChild(Effect.andThen(Effect.flip(holder.dlock.withLock(job, key)), now))
+            yield* Effect.sleep(random.between(100, 1_000))
+            strike()
+            const struckAt = yield* now
+            const grantedAt = yield* contender.dlock.withLock(now, key)
+            assert.isAtLeast(grantedAt, yield* Fiber.join(stopped), "a lock has one holder")
+            assert.closeTo(grantedAt - struckAt, 1.01 * ttl + 500, 500, "the grace ends")
+          })
+      )
     }
   })
 }
 
-test("G117, R42: A running process waits if the address moves to a standby that was tried out since its last poll", (_, timeline) =>
-  Effect.gen(function*() {
-    const [servers, beside] = [new Servers(timeline, false), new Servers(timeline, false)]
-    const standby = beside.start(1)
-    const { dlock, use } = yield* start(servers, "one server", "running")
-    yield* Effect.andThen(use, Effect.sleep(1_000))
-    yield* Effect.scoped(Effect.flatMap(start(beside, "one server", "trial"), ({ use }) => use))
-    yield* Effect.andThen(Effect.sleep(2 * ttl), use)
-    servers.replace(servers.owners[0]!, standby)
-    const struckAt = yield* now
-    assert.isAtLeast((yield* dlock.withLock(now, key)) - struckAt, ttl)
-  }))
+test(
+  "G117, R42: A running process waits if the address moves to a standby that was tried out since its last poll",
+  (_, timeline) =>
+    Effect.gen(function*() {
+      const [servers, beside] = [new Servers(timeline, false), new Servers(timeline, false)]
+      const standby = beside.start(1)
+      const { dlock, use } = yield* start(servers, "one server", "running")
+      yield* Effect.andThen(use, Effect.sleep(1_000))
+      yield* Effect.scoped(Effect.flatMap(start(beside, "one server", "trial"), ({ use }) => use))
+      yield* Effect.andThen(Effect.sleep(2 * ttl), use)
+      servers.replace(servers.owners[0]!, standby)
+      const struckAt = yield* now
+      assert.isAtLeast((yield* dlock.withLock(now, key)) - struckAt, ttl)
+    })
+)

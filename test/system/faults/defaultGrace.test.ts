@@ -59,6 +59,22 @@ describe.concurrent("a server that has lost a grant", () => {
       )
     }))
 
+  test("G117, R42: A lock gets no second holder if the contender has a shorter `ttl` than the holder", () =>
+    Effect.gen(function*() {
+      const server = yield* redis
+      const proxy = yield* proxyTo(server)
+      const [a, b] = [yield* serve(proxy.url, options), yield* serve(server.url, { ...options, ttl: 1_000 })]
+      for (const { dlock } of [a, b]) yield* use(dlock)
+      yield* assertNoSecondHolder(
+        a.dlock,
+        Effect.promise(async () => {
+          proxy.stall()
+          await server.restart()
+          return b.dlock
+        })
+      )
+    }))
+
   test("G117, R42: A lock gets no second holder if the address moves to a server that is in use", () =>
     Effect.gen(function*() {
       const [former, next] = [yield* redis, yield* redis]

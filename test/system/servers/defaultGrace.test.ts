@@ -6,7 +6,17 @@ import * as Fiber from "effect/Fiber"
 import { slotOf, tagOf } from "../../../src/internal/redis/driver/slots.js"
 import type { Command } from "../../support/commandProxy.js"
 import { commandProxy, keysOfScript } from "../../support/commandProxy.js"
-import { proxyTo, redis, serve, serveCold, settles, slack, test, untilWaiting } from "../../support/faults.js"
+import {
+  proxyTo,
+  redis,
+  serve,
+  serveCold,
+  serveLogged,
+  settles,
+  slack,
+  test,
+  untilWaiting
+} from "../../support/faults.js"
 import type { RedisServer } from "../../support/redisServer.js"
 import { until } from "../../support/until.js"
 import { runCli } from "../cli/support.js"
@@ -48,6 +58,19 @@ describe.concurrent("a failover that loses a grant", () => {
         const [a, b] = [yield* serve("", settings), yield* serve("", settings)]
         yield* use(b.dlock)
         yield* cutOffReplica(primaries[0]!)
+        const takeOver = ask(replicas[0]!, (client) => client.cluster("FAILOVER", "TAKEOVER"))
+        yield* assertNoSecondHolder(a.dlock, Effect.as(Effect.andThen(kill(primaries[0]!), takeOver), b.dlock))
+      }))
+  }
+
+  for (const [what, isLent] of clients) {
+    test(`G117, R42: A running process becomes no second holder if a cluster's successor has no note, with ${what}`, () =>
+      Effect.gen(function*() {
+        const { primaries, replicas } = yield* clustered()
+        const settings = { ...options, isLent, cluster: { nodes: primaries.map(addressOf) } }
+        yield* cutOffReplica(primaries[0]!)
+        const [a, b] = [yield* serve("", settings), yield* serve("", settings)]
+        yield* use(b.dlock)
         const takeOver = ask(replicas[0]!, (client) => client.cluster("FAILOVER", "TAKEOVER"))
         yield* assertNoSecondHolder(a.dlock, Effect.as(Effect.andThen(kill(primaries[0]!), takeOver), b.dlock))
       }))
@@ -116,6 +139,31 @@ describe.concurrent("a cluster whose servers have just started", () => {
       }))
   }
 
+  test("G117, R42: A caller's client watches a server whose first slot is stuck in a move", () =>
+    Effect.gen(function*() {
+      const { primaries } = yield* clustered()
+      const [from, to] = [primaries[0]!, primaries[1]!]
+      const sourceId = yield* ask(from, (client) => client.cluster("MYID"))
+      yield* ask(to, (client) => client.call("CLUSTER", "SETSLOT", 0, "IMPORTING", sourceId))
+      yield* stallSlot(from, to, 0)
+      const { dlock } = yield* serveCold("", {
+        ...longGrace,
+        isLent: true,
+        cluster: { nodes: primaries.map(addressOf) }
+      })
+      yield* assertNoGrace(dlock, "{b}")
+      assert.lengthOf(yield* ask(from, (client) => client.keys("dlock:server:*")), 1)
+      for (const server of (yield* dlock.health).servers) assert.notProperty(server, "noGrace")
+    }))
+
+  test("G117, R42: No call fails or waits if a plain URL names a shard that lacks the slot of the note", () =>
+    Effect.gen(function*() {
+      const { primaries } = yield* clustered()
+      const { dlock } = yield* serveCold(primaries[1]!.url, longGrace)
+      yield* assertNoGrace(dlock, "{c}")
+      assert.include((yield* dlock.health).servers[0]?.noGrace, "MOVED")
+    }))
+
   test("R42: A waiter gets the lock promptly if a caller's client takes the release to another server", () =>
     Effect.gen(function*() {
       const { primaries } = yield* clustered()
@@ -158,11 +206,14 @@ describe.concurrent("a server that cannot be watched", () => {
   }
 
   for (const [what, server] of Object.entries(servers)) {
-    test(`G117, R42: No call fails or waits ${what}`, () =>
+    test(`G117, R42: No call fails or waits ${what}, and the log and \`health\` say why`, () =>
       Effect.gen(function*() {
         const { url }: { readonly url: string } = yield* server
-        const { dlock } = yield* serveCold(url, longGrace)
+        const { dlock, lines } = yield* serveLogged(url, longGrace)
         for (const key of ["first", "next"]) yield* assertNoGrace(dlock, key)
+        const { servers: [{ noGrace = "none" } = {}] } = yield* dlock.health
+        const warnings = lines.filter(({ text }) => text.includes("has no grace period"))
+        assert.deepStrictEqual(warnings.map(({ text }) => text.includes(noGrace)), [true])
       }))
   }
 

@@ -69,7 +69,11 @@ export const explore = (policy: Policy, incidentsMax: number) => {
       [`${at} starts anew`, (play) => play.restart(at)]
     ])
   ]
-  const all = [...ordinary, ...incidents, ...(["arrives late", "is answered late", "loses its reply"] as const).flatMap(polls)]
+  const all = [
+    ...ordinary,
+    ...incidents,
+    ...(["arrives late", "is answered late", "loses its reply"] as const).flatMap(polls)
+  ]
   const queue = [{ world: begin(policy), trace: "" }]
   const known = new Set<string>()
   for (const { trace, world } of queue) {
@@ -85,4 +89,3 @@ export const explore = (policy: Policy, incidentsMax: number) => {
   }
   return { states: known.size, reached: [...reached].sort() }
 }
-

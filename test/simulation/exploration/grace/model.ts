@@ -119,7 +119,8 @@ export class Play {
     this.apply(at, { _tag: "Use" }, fate)
     const [{ policy, world: { server, turns } }, { state: sentIn }] = [this, this.process(at)]
     const isGranted = grants(identityOf(server), [Machine.argument(policy, sentIn, now), policy.losesWithData])
-    if (isGranted) this.see(at, turns.length - 1)
+    // A blind process cannot tell who has granted.
+    if (isGranted && !sentIn.blind) this.see(at, turns.length - 1)
     this.apply(at, isGranted ? { _tag: "Served", sentAt: now } : { _tag: "Unrecognized", sentIn }, fate)
     return isGranted
   }
@@ -147,7 +148,10 @@ export class Play {
     const dates = new Set<number>()
     withTimes(this.world, (at) => (dates.add(at), at))
     const old = [...dates].filter((at) => at - tickMillis <= longAgo).sort((a, b) => b - a)
-    this.world = withTimes(this.world, (at) => old.includes(at) ? longAgo - old.indexOf(at) * tickMillis : at - tickMillis)
+    this.world = withTimes(
+      this.world,
+      (at) => old.includes(at) ? longAgo - old.indexOf(at) * tickMillis : at - tickMillis
+    )
   }
 }
 
@@ -235,11 +239,12 @@ export const incidents: ReadonlyArray<Move> = [
     }))],
   [
     "it forgets its former primary, and gets a new history",
-    (play) => play.replace((server, name) => ({
-      ...{ ...server, former: "0", history: `h${name}` },
-      // Nothing shows any more that it has not had the address since its start.
-      wasStandby: server.wasStandby || server.former !== "0"
-    }))
+    (play) =>
+      play.replace((server, name) => ({
+        ...{ ...server, former: "0", history: `h${name}` },
+        // Nothing shows any more that it has not had the address since its start.
+        wasStandby: server.wasStandby || server.former !== "0"
+      }))
   ]
 ]
 
@@ -250,7 +255,8 @@ export const incidents: ReadonlyArray<Move> = [
 export const keyOf = (world: World, { trusts }: Policy, hasIncidentsLeft: boolean): string => {
   const { former, processes, server } = world
   const note = (one: Note | undefined) =>
-    one && `${one.run} ${one.former} ${one.createdAt} ${one.replacedAt} ${trusts || Math.min(graceMillis, one.watchedMillis)}`
+    one &&
+    `${one.run} ${one.former} ${one.createdAt} ${one.replacedAt} ${trusts || Math.min(graceMillis, one.watchedMillis)}`
   const placed = (one: Placed | undefined) =>
     one && `${one.life} ${one.run} ${one.former} ${one.history} ${one.forbidsNote} ${note(one.note)} ` +
       (trusts ? `${one.startedAt} ${one.lackedNote} ${one.wasStandby}` : "")

@@ -30,7 +30,14 @@ const running = ({ former, history, note, run, startedAt }: Server) => {
   Object.assign(server.about, { run, former, history, uptimeSeconds: (now - startedAt) / 1_000 })
   if (note === undefined) return server
   const age = `${note.run} ${note.former} ${note.createdAt}001 ${note.watchedMillis}`
-  server.redis.call("HSET", "note", "age", age, "seen", `${note.run} ${note.former} ${note.history}  ${note.replacedAt}`)
+  server.redis.call(
+    "HSET",
+    "note",
+    "age",
+    age,
+    "seen",
+    `${note.run} ${note.former} ${note.history}  ${note.replacedAt}`
+  )
   return server
 }
 

@@ -1,7 +1,7 @@
 --- The note in which processes share what they know of a server (R42, restart grace).
 ---@class ServerKeys
----@field note key hash; `age` is `run former createdAt watched`, `seen` is `run former history node replacedAt`, `grace`
---- is `graceMillis` of the answer, and `graceAt` says when a process last asked for that much
+---@field note key hash; `age` is `run former createdAt watched`, `seen` is `run former history node replacedAt`,
+--- `grace` is `graceMillis` of the answer, and `graceAt` says when a process last asked for that much
 
 --- Identifies the server, and dates its grace.
 ---@class Age
