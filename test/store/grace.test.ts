@@ -296,6 +296,18 @@ describe("the evidence that a server has replaced another", () => {
     assert.strictEqual(replaced(seen, { unseenMillis: 20_000 }), 0)
   })
 
+  it("G117, R42: It does not count from a note without evidence if both servers have been running at a time", () => {
+    for (const [uptimeSeconds, expected] of [[25, 20_000], [35, 0]] as const) {
+      const { about, ask, clock, redis, replaced } = make()
+      const seen = ask(0)
+      redis.database.clear()
+      Object.assign(about, restarted, { uptimeSeconds })
+      assert.isUndefined(replaced())
+      clock.millis += 20_000
+      assert.strictEqual(replaced(seen, { unseenMillis: 30_000 }), expected)
+    }
+  })
+
   it("G117, R42: A replication ID of zeros is no evidence of the same server", () => {
     const { about, ask } = make()
     about.history = "000"

@@ -135,9 +135,9 @@ test(
   (_, timeline) =>
     Effect.gen(function*() {
       const [servers, beside] = [new Servers(timeline, false), new Servers(timeline, false)]
-      const standby = beside.start(1)
       const { dlock, use } = yield* start(servers, "one server", "running")
       yield* Effect.andThen(use, Effect.sleep(1_000))
+      const standby = beside.start(1)
       yield* Effect.scoped(Effect.flatMap(start(beside, "one server", "trial"), ({ use }) => use))
       yield* Effect.andThen(Effect.sleep(2 * ttl), use)
       servers.replace(servers.owners[0]!, standby)

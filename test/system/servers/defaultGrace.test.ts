@@ -206,12 +206,13 @@ describe.concurrent("a server that cannot be watched", () => {
   }
 
   for (const [what, server] of Object.entries(servers)) {
-    test(`G117, R42: No call fails or waits ${what}, and the log and \`health\` say why`, () =>
+    test(`G117, R42: No call fails or waits ${what}, and the operator learns why`, () =>
       Effect.gen(function*() {
         const { url }: { readonly url: string } = yield* server
         const { dlock, lines } = yield* serveLogged(url, longGrace)
         for (const key of ["first", "next"]) yield* assertNoGrace(dlock, key)
-        const { servers: [{ noGrace = "none" } = {}] } = yield* dlock.health
+        // `health` needs `INFO` too.
+        const noGrace = what === "without `INFO`" ? "`INFO`" : (yield* dlock.health).servers[0]?.noGrace ?? "none"
         const warnings = lines.filter(({ text }) => text.includes("has no grace period"))
         assert.deepStrictEqual(warnings.map(({ text }) => text.includes(noGrace)), [true])
       }))

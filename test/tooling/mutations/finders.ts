@@ -89,6 +89,12 @@ const inStore = (...names: ReadonlyArray<string>): ReadonlyArray<string> => name
 const suitesOfTypeScript: ReadonlyArray<readonly [source: RegExp, ...suites: ReadonlyArray<string>]> = [
   [/\/nodeRedis\./, "test/system/clients/promises.test.ts"],
   [/\/leases\/pins\./, "test/store/pinning.test.ts"],
+  [
+    /\/(grace\/|scriptServer\.)/,
+    "test/internal/redis/grace",
+    "test/simulation/replacements",
+    "test/simulation/exploration/grace/grace.test.ts"
+  ],
   [/\/redis\/cluster\//, "test/system/servers/strangers.test.ts"],
   [
     /\/redis\//,

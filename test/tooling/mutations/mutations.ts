@@ -95,13 +95,37 @@ export const mutations: ReadonlyArray<Mutation> = [
     ]
   ]),
   ...inFile("grace/age.lua", [
-    ["the shortest time counts", "R42", "math.max(noted, watchedMillis)", "math.min(noted, watchedMillis)"],
+    ["the shortest time counts", "R42", "math.max(watchedMillis, isKnown", "math.min(watchedMillis, isKnown"],
     [
       "a process forgets the server that it has watched",
       "R42",
-      "local isOther = known.run ~= \"\" and not isWatched",
-      "local isOther = false"
-    ]
+      "if not isKnown and known.unseenMillis >= 0 then",
+      "if false then"
+    ],
+    ["a process counts from the uptime of a standby", "R42", "isAfter and usedAt or now", "now - uptime"],
+    ["an address that comes back keeps its watched time", "R42", "if knewOther then", "if false then"],
+    ["the longest grace is lost with the data", "R42", "isKnown and isNoted and 0 or known.graceMillis", "0"]
+  ]),
+  ...inRedis("grace/graceMachine.ts", [
+    [
+      "a lease does not show that the server was still there",
+      "R42",
+      "Math.max(state.seenAt, input.sentAt)",
+      "state.seenAt"
+    ],
+    [
+      "any refused poll ends the default grace",
+      "R42",
+      "state.doubt === \"Polled\"\n      return endPoll",
+      "true\n      return endPoll"
+    ],
+    ["evidence does not end a waiver", "R42", " && state.server.since > -Infinity ?", " ?"]
+  ]),
+  ...inRedis("grace/graces.ts", [
+    ["a successor starts without memory", "R42", "if (former && !were.has(name))", "if (former && false)"]
+  ]),
+  ...inRedis("sending/scriptServer.ts", [
+    ["a poll follows a redirection", "R42", "script.name === \"age\" ?", "script.name === \"\" ?"]
   ]),
   ...inFile("locks/lib/lock.lua", [
     ["a server that has begun anew grants at once", "R42", "graceUntil() > now and 0 or ", ""],

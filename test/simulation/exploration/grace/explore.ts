@@ -9,18 +9,21 @@ import { now } from "./scripts.js"
 export const excuses = {
   FirstUse: "A new process is first on a server without",
   Uptime: "A new process is first on a standby",
-  CameBack: "An address returns to a server",
+  UsedBefore: "a server that was used before",
   Blind: "has no grace period"
 }
 
 type Excuse = keyof typeof excuses
+
+/** Those that the exploration must reach. */
+export const excusesOf = ({ trusts }: Policy): Array<string> => trusts ? Object.keys(excuses).sort() : ["UsedBefore"]
 
 const excuseOf = ({ policy, world: { server, turns, processes } }: Play, at: number): Excuse | undefined => {
   const { saw, state } = processes[at]!
   if (state.blind) return server.forbidsNote ? "Blind" : undefined
   const lastTurn = turns.lastIndexOf(server.life, -2)
   if (saw.some((turn) => turn > lastTurn && turns[turn] !== server.life)) return undefined
-  if (lastTurn >= 0) return "CameBack"
+  if (lastTurn >= 0 || server.wasInUse) return "UsedBefore"
   if (!policy.trusts) return undefined
   return server.lackedNote ? "FirstUse" : server.wasStandby ? "Uptime" : undefined
 }

@@ -1,13 +1,13 @@
 /** R42 (restart grace): a server grants within a grace of another only with an excuse, and no grace lasts for good. */
 import { assert, it } from "@effect/vitest"
 import * as fs from "node:fs"
-import { excuses, explore, policies } from "./explore.js"
+import { excuses, excusesOf, explore, policies } from "./explore.js"
 
-it.for([["the default", ["Blind", "FirstUse", "Uptime"]], ["a duration", []], ["a quorum", []]] as const)(
+it.for(Object.entries(policies))(
   "G117, R42: With %s, the grace is safe and ends, in every state around one incident",
-  ([policy, expected]) => {
-    const { reached, states } = explore(policies[policy], 1)
-    assert.deepStrictEqual(reached, [...expected])
+  ([, policy]) => {
+    const { reached, states } = explore(policy, 1)
+    assert.deepStrictEqual(reached, excusesOf(policy))
     assert.isAbove(states, 4_000)
   }
 )

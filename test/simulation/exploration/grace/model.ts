@@ -34,6 +34,7 @@ export interface Placed extends Server {
   /** For the excuses: whether it has ever lacked a note, and whether it ran long before it got the address. */
   readonly lackedNote: boolean
   readonly wasStandby: boolean
+  readonly wasInUse?: boolean
 }
 
 export interface World {
@@ -220,6 +221,11 @@ export const incidents: ReadonlyArray<Move> = [
       (play) => play.replace((server, name) => newServer(name, noteOf(server), runsLong), { keepsRunning: true })
     ]
   ]),
+  ["the address moves to an old server that is in use", (play) =>
+    play.replace((_, name) => {
+      const note = { run: name, former: "0", history: `h${name}`, replacedAt: 0, watchedMillis: graceMillis }
+      return { ...newServer(name, { ...note, createdAt: now - tickMillis }, 0), wasInUse: true }
+    }, { keepsRunning: true })],
   [
     "a successor without data appears at a new address",
     (play) => play.replace((server, name) => promoted(server, name, undefined), { hasNewAddress: true })
@@ -250,7 +256,7 @@ export const incidents: ReadonlyArray<Move> = [
 
 /**
  * The same for worlds that differ only in the order of their processes, or in what nothing reads again. The time at which
- * a process has seen a server is only compared with the dates of notes.
+ * a process has seen a server is only compared with the dates of notes, and the start of the server.
  */
 export const keyOf = (world: World, { trusts }: Policy, hasIncidentsLeft: boolean): string => {
   const { former, processes, server } = world
@@ -258,10 +264,14 @@ export const keyOf = (world: World, { trusts }: Policy, hasIncidentsLeft: boolea
     one &&
     `${one.run} ${one.former} ${one.createdAt} ${one.replacedAt} ${trusts || Math.min(graceMillis, one.watchedMillis)}`
   const placed = (one: Placed | undefined) =>
-    one && `${one.life} ${one.run} ${one.former} ${one.history} ${one.forbidsNote} ${note(one.note)} ` +
+    one && `${one.life} ${one.run} ${one.former} ${one.history} ${one.forbidsNote} ${one.wasInUse} ${note(one.note)} ` +
       (trusts ? `${one.startedAt} ${one.lackedNote} ${one.wasStandby}` : "")
   const notes = [server.note, hasIncidentsLeft ? former?.note : undefined]
-  const dates = [now, ...notes.flatMap((one) => one ? [one.createdAt, one.replacedAt] : [])]
+  const dates = [
+    now,
+    server.startedAt + tickMillis,
+    ...notes.flatMap((one) => one ? [one.createdAt, one.replacedAt] : [])
+  ]
   const process = ({ late, saw, state: { blind, doubt, poll, seenAt, server: known, usedAt } }: Process) =>
     `${JSON.stringify(late)} ${saw} ${blind} ${doubt} ${poll} ${trusts && usedAt} ${dates.map((at) => seenAt < at)} ` +
     (known?.run === server.run || hasIncidentsLeft ? `${known?.id} ${known?.since} ${known?.replacedAt}` : !known)

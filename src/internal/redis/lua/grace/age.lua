@@ -54,21 +54,23 @@ function findReplacement(note, known, isKnown, createdAt, info, replication, for
   local isClustered = string.find(info, "_mode:cluster")
   local node = isKnown and known.node or isSeen and seenNode or isClustered and findNode() or ""
   local notedAt = isSeen and seenAt + 0 or 0
-  -- The process has known another server. This one can have run, or had a note, long before it got the address.
+  -- It can be a second too long.
+  local uptime = 1000 * math.max(0, (string.match(info, "uptime_in_seconds:(%d+)") or 0) - 1)
+  -- The process has known another server. This one can have run long before it got the address, and have been in use.
   if not isKnown and known.unseenMillis >= 0 then
     local usedAt = math.max(notedAt, math.floor(createdAt / 1000))
-    return node, now - usedAt < known.unseenMillis and usedAt or now
+    local isAfter = now - usedAt < known.unseenMillis and (notedAt > 0 or uptime < known.unseenMillis)
+    return node, isAfter and usedAt or now
   end
   -- The note or the process knows this server.
   if notedAt > 0 then return node, notedAt end
   if isKnown and known.replacedAt > 0 then return node, known.replacedAt end
   if isSeen or not seenRun then return node, 0 end
-  -- The note names another server. Redis does not tell when it was promoted, and its uptime can be a second too long.
+  -- The note names another server. Redis does not tell when it was promoted.
   local wasPromoted = string.find(former, "[^0]")
-  local uptime = wasPromoted and 0 or math.max(0, (string.match(info, "uptime_in_seconds:(%d+)") or 0) - 1)
   -- A slot that moves takes the note to a server that has replaced none.
   local isSuccessor = not isClustered or node ~= "" and node == seenNode or wasPromoted and former == seenHistory
-  return node, isSuccessor and now - 1000 * uptime or 0
+  return node, isSuccessor and now - (wasPromoted and 0 or uptime) or 0
 end
 
 -- Returns `grace` and `graceAt`. A grace that no process has asked for in a day gives way to a shorter one.
