@@ -90,7 +90,7 @@ const suitesOfTypeScript: ReadonlyArray<readonly [source: RegExp, ...suites: Rea
   [/\/nodeRedis\./, "test/system/clients/promises.test.ts"],
   [/\/leases\/pins\./, "test/store/pinning.test.ts"],
   [
-    /\/(grace\/|scriptServer\.)/,
+    /\/grace\//,
     "test/internal/redis/grace",
     "test/simulation/replacements",
     "test/simulation/exploration/grace/grace.test.ts"
@@ -99,6 +99,7 @@ const suitesOfTypeScript: ReadonlyArray<readonly [source: RegExp, ...suites: Rea
   [
     /\/redis\//,
     "test/internal/redis/connection",
+    "test/simulation/replacements",
     "test/system/faults/connecting.test.ts",
     "test/system/servers/clientLimits.test.ts"
   ],
