@@ -90,6 +90,15 @@ describe("the grace of a server", () => {
       assert.strictEqual(left(), 0)
     }))
 
+  it.effect("G117, R42: A process that took a server for the first one waits once another has noted evidence", () =>
+    Effect.gen(function*() {
+      const { connect, left, lines, redis, state, use } = yield* setup()
+      yield* use
+      redis.call("HSET", "note", "seen", `a 00 1  ${state.skewMillis - 1_000}`)
+      yield* connect
+      assert.deepStrictEqual([left(), lines.length], [whole - 1_000, 1])
+    }))
+
   it.effect("G117, R42: The default grace is the longest that the process or the note knows, at most 30 s", () =>
     Effect.gen(function*() {
       for (const [noted, expected] of [[5_050, whole], [20_200, 20_200], [60_600, 30_300]] as const) {
