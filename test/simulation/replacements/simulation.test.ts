@@ -117,7 +117,7 @@ for (const [what, { clients, first, prepare }] of Object.entries(incidents)) {
             const strike = prepare(servers, servers.owners[100]!)
             yield* Effect.andThen(Effect.sleep(random.between(0, 2 * ttl)), holder.use)
             for (const server of (yield* contender.dlock.health).servers) assert.notProperty(server, "noGrace")
-          const job = Effect.andThen(Effect.sync(() => holder.network.isCut = true), Effect.never)
+            const job = Effect.andThen(Effect.sync(() => holder.network.isCut = true), Effect.never)
             const stopped = yield* Effect.forkChild(Effect.andThen(Effect.flip(holder.dlock.withLock(job, key)), now))
             yield* Effect.sleep(random.between(100, 1_000))
             strike()

@@ -2,6 +2,7 @@
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
+import { hasHashTag } from "../../port/key.js"
 import type { Stores } from "../../port/stores.js"
 import { monotonic } from "../../timing/clock.js"
 import type { Client, ClusterClient } from "../driver/driver.js"
@@ -96,17 +97,19 @@ class ClientNodes extends Router {
 
   private open(name: string): ClientNode {
     const serverClock = makeServerClock()
+    const { keyPrefix = "" } = this.cluster.options
+    const hasSlotOf = (key: string) => this.cluster.slots[slotOf(keyPrefix + key)]?.[0] === name
+    // A hash tag in the `keyPrefix` puts all keys on one server.
+    const hashTag = (skipped?: number) =>
+      hasHashTag(keyPrefix) && !hasSlotOf("") ? undefined : this.hashTagIn(name, skipped)
     const store = this.options.storeWith({
       link: this.options.link,
       serverClock,
       now: this.now,
       epoch: this.epoch,
       unanswered: this.unanswered,
-      node: { name, hashTag: (skipped) => this.hashTagIn(name, skipped) },
-      clusterClient: {
-        clientOfServer: () => this.serverOf(name),
-        hasSlotOf: (key) => this.cluster.slots[slotOf((this.cluster.options.keyPrefix ?? "") + key)]?.[0] === name
-      }
+      node: { name, hashTag },
+      clusterClient: { clientOfServer: () => this.serverOf(name), hasSlotOf }
     })
     return { serverClock, store }
   }

@@ -49,8 +49,11 @@ export interface Place {
   readonly hasSlotOf: (target: Target) => boolean
 }
 
+const unidentified = "its `INFO` has no `run_id`. Use a server that reports one, such as Redis or Valkey"
+
 const blindness = {
-  NoIdentity: "its `INFO` has no `run_id`. Use a server that reports one, such as Redis or Valkey",
+  NoIdentity:
+    "`INFO` is forbidden, or has no `run_id`. Allow it, on a server that reports one, such as Redis or Valkey",
   Shards: "scripts reach several servers through its address, as behind a proxy, or while a slot is moving",
   ClockStands: "the clock stands still, as under `TestClock` or fake timers"
 }
@@ -80,8 +83,10 @@ export class Grace {
 
   /** Why the server has no grace, although nobody has turned it off. */
   get whyNone(): string | undefined {
-    const { blind, refusal } = this.state
-    return blind && blind !== "NoNote" ? blindness[blind] : this.all.policy.trusts ? refusal : undefined
+    const { all: { policy }, state, state: { blind } } = this
+    if (blind && blind !== "NoNote") return blindness[blind]
+    // A monitor may have fewer permissions than the processes that take locks.
+    return policy.trusts && Machine.isUsed(state) ? state.refusal : undefined
   }
 
   apply(input: Machine.Input, now = this.all.now()): void {
@@ -89,7 +94,9 @@ export class Grace {
     const [state, actions] = Machine.step(all.policy, before, input, now)
     this.state = state
     if (state.pollAt < before.pollAt || actions.includes("Settle")) all.alarm?.notLaterThan(state.pollAt)
-    if (state.blind && state.blind !== "ClockStands" && Machine.isUsed(state)) all.warnOfNoGrace(this)
+    // In a cluster, "Shards" usually ends with the move of a slot, so the warning waits for the next renewal of the note.
+    const mayPass = state.blind === "Shards" && this.place.name !== undefined && state.usedAt === before.usedAt
+    if (state.blind && state.blind !== "ClockStands" && Machine.isUsed(state) && !mayPass) all.warnOfNoGrace(this)
     for (const action of actions) {
       if (action === "Warn") all.fork(logWarning(graceBegins(Machine.millisLeft(all.policy, state, now))))
       else if (action === "Settle") Latch.openUnsafe(this.#settled)
@@ -123,7 +130,7 @@ export class Grace {
       input: (): Lua.AgeInput => ({ keys: [key], ...Machine.pollInput(all.policy, this.state, all.now()) }),
       // It takes effect as the reply arrives, and not when this fiber resumes: the first calls are sent in between.
       read: (answer: Lua.Age | Lua.Foreign | Lua.Unidentified) => {
-        const why = answer._tag === "Foreign" ? foreign : blindness.NoIdentity
+        const why = answer._tag === "Foreign" ? foreign : unidentified
         this.apply(answer._tag === "Age" ? answer : { _tag: "Unusable", why })
         return Effect.void
       }

@@ -207,6 +207,26 @@ describe("a server that cannot be watched", () => {
       assert.isDefined(argument())
     }))
 
+  it.effect("R42: In a cluster, the log tells of such scripts only if no move of a slot has ended that", () =>
+    Effect.gen(function*() {
+      const { doubt, graces, lines, use } = yield* setup({ name: "a:1" })
+      const later = Effect.andThen(TestClock.adjust(notePollMillis), use)
+      yield* Effect.all([use, doubt, Effect.sync(() => graces.onSlots(["a:1"])), later, doubt])
+      assert.deepStrictEqual(lines, [])
+      yield* later
+      assert.lengthOf(lines, 1)
+    }))
+
+  it.effect("R42: A process that takes no locks does not take its own lack of permissions for that of others", () =>
+    Effect.gen(function*() {
+      const { connect, grace, state, use } = yield* setup()
+      state.isRefusing = true
+      yield* connect
+      const before = grace.whyNone
+      yield* use
+      assert.deepStrictEqual([before, grace.whyNone?.includes("NOPERM")], [undefined, true])
+    }))
+
   it.effect("G117, R42: A restart that surprises a script does not count as a proxy with shards", () =>
     Effect.gen(function*() {
       const { about, doubt, left, use } = yield* setup()
