@@ -187,7 +187,7 @@ const faults: Readonly<Record<string, Fault>> = {
         Effect.flatMap(start(), ({ run }) => run(Singleton.layer(key, Effect.forkScoped(boom)))),
         untilLogged
       ),
-    line: /A forked worker of a singleton failed/,
+    line: /A singleton failed, and queues again/,
     counts: { dlock_leader_failures_total: 1 },
     alerts: ["DlockLeaderKeepsFailing"]
   },
