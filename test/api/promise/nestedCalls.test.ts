@@ -331,6 +331,74 @@ describe("`maxHold`", () => {
   })
 })
 
+describe("a job that is told to stop while it still holds its key", () => {
+  const maxHold = 1_000
+
+  it.for([undefined, false])(
+    "R84: Work that others share is spared only by `abortJob: false` (%s)",
+    async (abortJob) => {
+      const { inside, locks, outcomeOf, world } = await begin()
+      const refresh = () => locks.withLock("inner", () => world.sleep(2_000).then(() => "token"), { abortJob })
+      let remembered: Promise<string> | undefined
+      const token = () => remembered ??= refresh()
+      await inside((job) => locks.withLock("outer", job, { maxHold }), token)
+      const unrelated = await outcomeOf(token(), 3_000)
+      if (abortJob === false) assert.strictEqual(unrelated, "token")
+      else assertLost(unrelated, "MaxHold")
+    }
+  )
+
+  type Work = (locks: Locks, step: (millis: number) => Promise<void>) => Promise<unknown>
+  const stepsOf = (millis: number): Work => (locks, step) =>
+    locks.withLock("inner", async ({ signal }) => {
+      while (!signal.aborted) await step(millis)
+    })
+
+  it.for(Object.entries<Work>({
+    "Short inner steps": stepsOf(700),
+    "Inner steps of over half a `ttl`": stepsOf(5_800),
+    "Inner calls without signals": async (locks, step) => {
+      while (true) await locks.withLock("inner", () => step(300))
+    }
+  }))("G116, R85: %s end before the next holder begins", async ([, work]) => {
+    const { inside, locks, operator, outcomeOf, world } = await begin()
+    let steps = 0
+    const step = (millis: number) => world.sleep(millis).then(() => void steps++)
+    await inside((job) => locks.withLock("outer", job, { maxHold, ttl: 10_000 }), () => work(locks, step))
+    const before = await outcomeOf(operator.withLock("outer", () => steps, { wait: 20_000 }), 20_000)
+    await world.elapse(10_000)
+    assert.isAbove(steps, 0)
+    assert.strictEqual(steps, before)
+  })
+
+  it("G116, R84: `askRelease` moves a leader that works under a permit", async () => {
+    const { inside, locks, operator, outcomeOf } = await begin()
+    await inside(outers.leader(locks), () => locks.semaphore("inner", { permits: 2 }).withPermits(1, returnsEarly))
+    const next = operator.withLock("outer", () => "moved")
+    await outcomeOf(operator.askRelease("outer"))
+    assert.strictEqual(await outcomeOf(next), "moved")
+  })
+
+  it("G116, R84: An inner job that returns early on the outer signal does not pass for a success", async () => {
+    const { inside, locks, operator, outcomeOf } = await begin()
+    const { outcome } = await inside(outers.lock(locks), (outer) => locks.withLock("inner", () => returnsEarly(outer)))
+    await outcomeOf(operator.askRelease("outer"))
+    assert.instanceOf(await outcomeOf(outcome), DlockPromise.LockLostError)
+  })
+
+  it("G116, R85: A queued inner job does not start alongside the next holder", async () => {
+    const { inside, locks, operator, outcomeOf, world } = await begin()
+    const holder = manualJob()
+    void operator.withLock("inner", holder.run)
+    await outcomeOf(holder.started)
+    let hasRun = false
+    await inside((job) => locks.withLock("outer", job, { maxHold }), () => locks.withLock("inner", () => hasRun = true))
+    await outcomeOf(operator.withLock("outer", () => holder.resolve()), 2 * maxHold)
+    await world.elapse(1_000)
+    assert.isFalse(hasRun)
+  })
+})
+
 describe("work that is not stopped", () => {
   const notesAbort = (world: World): Job => ({ signal }) => world.sleep(500).then(() => signal.aborted)
 

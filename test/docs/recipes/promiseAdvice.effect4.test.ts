@@ -4,7 +4,6 @@ import { Redis } from "ioredis"
 import { setTimeout } from "node:timers/promises"
 import { expect, it, onTestFinished } from "vitest"
 import { isLockLost } from "../../../examples/promiseLostLock.js"
-import { finishAll } from "../../../examples/promiseSteps.js"
 import { isHeld, manualJob, rejectionOf, test } from "../../api/promise/support.js"
 import { startRedis } from "../../support/redisServer.js"
 import { waitFor } from "../../support/until.js"
@@ -13,14 +12,16 @@ import { likePm2 } from "./support.js"
 
 const error = new Error("A step failed")
 
-test("`Promise.all` releases the lock while a step runs, without aborting it", async ({ a, b, key }) => {
+test("`Promise.all` releases the lock while a step runs, whose next check aborts it", async ({ a, b, key }) => {
   const slow = manualJob()
   await expect(a.withLock(key, (lock) => Promise.all([slow.run(lock), Promise.reject(error)]))).rejects.toBe(error)
   expect(await isHeld(b, key)).toBe(false)
-  expect((await slow.started).aborted).toBe(false)
+  expect((await slow.started).aborted).toBe(true)
 })
 
-test("`finishAll` keeps the lock until the last step ends, and rethrows", async ({ a, b, key, waiting }) => {
+const finishAll = <A>(steps: ReadonlyArray<Promise<A>>) => Promise.allSettled(steps).then(() => Promise.all(steps))
+
+test("Awaiting `Promise.allSettled` first keeps the lock until the last step ends", async ({ a, b, key, waiting }) => {
   const slow = manualJob()
   const failure = rejectionOf(a.withLock(key, (lock) => finishAll([slow.run(lock), Promise.reject(error)])))
   await slow.started
