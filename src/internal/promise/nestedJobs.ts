@@ -1,10 +1,9 @@
-/** Connects a call to the work around it, so that it stops when that work fails or loses its lock (R84, nested calls). */
+/** Connects a call to the work around it, so that it does not go on when that work has lost its lock (R84, nested calls). */
 import { LockLostError } from "../../DlockError.js"
 import { isToldToStop } from "../lease/leaseMachine.js"
 import { onAbort } from "./abortListeners.js"
 import type { PromiseCall } from "./call.js"
 import type { Run, StartJob } from "./jobs.js"
-import { failedJobError } from "./jobs.js"
 
 type Stop = (reason: unknown) => void
 
@@ -12,36 +11,14 @@ type Stop = (reason: unknown) => void
  * Calls back when a job around the call loses its lock, and returns a function that removes the callback. At a shutdown
  * or the caller's own timeout, a lock stays until its job has ended, so the calls inside it may finish.
  */
-export const onOuterLoss = (call: PromiseCall, stop: Stop): (() => void) | undefined => {
-  const { inside, signal } = call
+export const onOuterLoss = ({ inside, signal }: PromiseCall, stop: Stop): (() => void) | undefined => {
   if (inside.length === 0 && signal === undefined) return undefined
-  const removals = ownersOf(call).flatMap((run) => [
-    onLossOf(run, stop),
-    onMaxRunOf(run, stop),
-    onFailureOf(run, call, stop)
-  ])
+  // A job that must finish needs the calls inside it too.
+  const shield = inside.findLastIndex(({ mustFinish }) => mustFinish)
+  const removals = inside.slice(Math.max(0, shield)).flatMap((run) => [onLossOf(run, stop), onMaxRunOf(run, stop)])
   // Code under a handle has no async context, so only the handle's signal shows that a call is made there.
   if (signal) removals.push(onAbort(signal, () => isLoss(signal.reason) && stop(signal.reason)))
   return () => removals.forEach((remove) => remove?.())
-}
-
-/** The jobs that a call stops with. One that must finish needs the calls inside it too, so it hides those around it. */
-const ownersOf = ({ inside }: PromiseCall): ReadonlyArray<Run> =>
-  inside.slice(Math.max(0, inside.findLastIndex(({ mustFinish }) => mustFinish)))
-
-/** The steps of a failed cron job may finish, because its next run is normally far away. */
-const stopsItsSteps = ({ cronSignal, hasFailed }: Run): boolean => hasFailed && cronSignal === undefined
-
-/** Whether a job around the call has failed and left it behind. Only a check of its own job's signal asks that. */
-export const isLeftByFailedJob = (call: PromiseCall): boolean =>
-  call.stopsWithOuterJobs && call.inside.some(stopsItsSteps) && ownersOf(call).some(stopsItsSteps)
-
-/** A call that still waits is left to its first check, because it may be an alert about that very failure. */
-const onFailureOf = ({ failureListeners }: Run, call: PromiseCall, stop: Stop): (() => void) | undefined => {
-  if (failureListeners === undefined) return undefined
-  const listener = () => call.job?.hasSettled === false && stop(failedJobError())
-  failureListeners.add(listener)
-  return () => failureListeners.delete(listener)
 }
 
 /** `handOver` aborts the signal of its handle too. */

@@ -101,7 +101,7 @@ describe("a waiter's warning", () => {
         yield* dlock.lock("scoped")
         yield* (yield* dlock.semaphore("permit")).withPermits(1)(dlock.withMulti(Effect.void, ["c", "b", "a"]))
       })
-      yield* play(minute, dlock.lock("b"), Effect.delay(Effect.scoped(waiter), 1))
+      yield* play(minute, dlock.withLock(Effect.never, "b"), Effect.delay(Effect.scoped(waiter), 1))
       assert.match(textsOf(lines).join("\n"), /^A call .* for "b", .* holds "scoped", "permit", "a", so [^\n]*$/)
     }))
 
@@ -123,7 +123,7 @@ describe("a waiter's warning", () => {
   test("An outage does not count", ({ lines, play, start }) =>
     Effect.gen(function*() {
       const { cut, dlock, heal } = yield* start({ ttl: 100_000, commandTimeout: 50_000 })
-      yield* play(20_500, dlock.lock("k"), dlock.withLock(Effect.void, "k"))
+      yield* play(20_500, dlock.withLock(Effect.never, "k"), dlock.withLock(Effect.void, "k"))
       yield* Effect.all([cut, Effect.sleep(7_000), heal, Effect.sleep(7_500)])
       assert.deepStrictEqual(lines, [])
       yield* Effect.sleep(6_000)

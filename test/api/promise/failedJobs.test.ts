@@ -76,13 +76,13 @@ describe.each(Object.entries(forms))("a failed job of `%s`", (_, form) => {
     assertAbort(left.signal.reason)
   })
 
-  it("G116, R84: An inner job is aborted by its next check, and rejects although it returns", async () => {
+  it("G116, R84: An inner job that has the signal and `abortJob` is aborted by its next check", async () => {
     const { leaving, locks, outcomeOf } = await begin()
     const inner = manualJob<string>()
-    const { left } = await leaving(form, () => rejectionOf(locks.withLock("inner", inner.run)))
+    const { left } = await leaving(form, (signal) => locks.withLock("inner", inner.run, { signal, abortJob: true }))
     assert.isTrue((await inner.started).aborted)
     inner.resolve("half done")
-    assertAbort(await outcomeOf(left))
+    await outcomeOf(left)
   })
 })
 
@@ -129,15 +129,6 @@ describe("the checks of a step that is left", () => {
     assert.isFalse(hasRun)
     assert.propertyVal(await outcomeOf(other.inspect("inner")), "used", 0)
   })
-
-  it("G116, R84: An inner handle is aborted, and keeps its key until it is released", async () => {
-    const { leaving, locks, other, outcomeOf } = await begin()
-    const handle = await (await leaving(withLock, () => locks.acquire("inner"))).left
-    assert.isTrue(handle.signal.aborted)
-    assert.propertyVal(await outcomeOf(other.inspect("inner")), "used", 1)
-    await outcomeOf(handle.release())
-    assert.propertyVal(await outcomeOf(other.inspect("inner")), "used", 0)
-  })
 })
 
 describe("a failed `singleton`", () => {
@@ -145,13 +136,6 @@ describe("a failed `singleton`", () => {
     const { leaving } = await begin()
     const { left } = await leaving(singleton, (signal) => [listenTo(signal), listenTo(combine(signal))])
     assert.deepStrictEqual(left.map(({ aborts }) => aborts), [1, 1])
-  })
-
-  it("G116, R84: So are its inner jobs", async () => {
-    const { leaving, locks, outcomeOf } = await begin()
-    const consume: Job = ({ signal }) => new Promise((resolve) => signal.addEventListener("abort", resolve))
-    const { left } = await leaving(singleton, () => rejectionOf(locks.withLock("inner", consume)))
-    assertAbort(await outcomeOf(left))
   })
 })
 
@@ -218,11 +202,11 @@ describe("work that is spared", () => {
       assert.strictEqual(await outcomeOf(alert.promise), "sent")
     })
 
-    it("R84: A call with `abortJob: false`, and the calls inside it", async () => {
+    it("R84: An inner call in progress, which other callers may share, and the calls inside it", async () => {
       const { leaving, locks, outcomeOf, world } = await begin()
       const work: Job = ({ signal }) => world.sleep(500).then(() => signal.aborted)
       const both: Job = (context) => Promise.all([work(context), locks.withLock("innermost", work)])
-      const { left } = await leaving(form, () => locks.withLock("inner", both, { abortJob: false }))
+      const { left } = await leaving(form, () => locks.withLock("inner", both))
       assert.deepStrictEqual(await outcomeOf(left), [false, false])
     })
 
