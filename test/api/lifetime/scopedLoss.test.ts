@@ -91,11 +91,11 @@ describe("a scoped lock that is lost", () => {
     assert.deepStrictEqual(events, expected)
   })
 
-  it("R83: A lock that was acquired under `Effect.timeout` stops nothing, but fails the closing", async () => {
+  it("R83: A lock that was acquired under `Effect.timeout` stops its caller, and fails the scope", async () => {
     const { a, b, events, note, play, start } = await makeStage()
     await start(Effect.andThen(Effect.timeout(a.lock("k"), 1_000), Effect.delay(note("goes on"), 300)))
     await play(b.forceRelease("k"), 1_000)
-    assert.deepStrictEqual(events, ["goes on", "scope fails with Revoked"])
+    assert.deepStrictEqual(events, ["scope fails with Revoked"])
   })
 })
 

@@ -161,6 +161,33 @@ it.live("R83: A long-lived scope does not keep a holder that has ended", () =>
     assert.isBelow(holders.filter((one) => one.deref() !== undefined).length, 5)
   }).pipe(Effect.scoped, Effect.provide(Dlock.layerMemory)))
 
+it.live("R83: A long-lived scope keeps neither the winner of a race nor its heir after they have ended", () =>
+  Effect.gen(function*() {
+    const fibers: Array<WeakRef<object>> = []
+    const noteFiber = Effect.withFiber((fiber) => Effect.sync(() => fibers.push(new WeakRef(fiber))))
+    for (let key = 0; key < 20; key++) {
+      const timed = Effect.timeout(Effect.andThen(noteFiber, Dlock.lock(`${key}`)), "1 minute")
+      yield* Effect.flatMap(Effect.forkChild(Effect.andThen(timed, noteFiber)), Fiber.await)
+    }
+    yield* Effect.sleep(1)
+    collectGarbage()
+    assert.lengthOf(fibers, 40)
+    assert.isBelow(fibers.filter((one) => one.deref() !== undefined).length, 5)
+  }).pipe(Effect.scoped, Effect.provide(Dlock.layerMemory)))
+
+it.live("R83: A holder that goes on does not keep the winners of its races", () =>
+  Effect.gen(function*() {
+    const winners: Array<WeakRef<object>> = []
+    const noteFiber = Effect.withFiber((fiber) => Effect.sync(() => winners.push(new WeakRef(fiber))))
+    for (let key = 0; key < 20; key++) {
+      yield* Effect.timeout(Effect.andThen(noteFiber, Dlock.lock(`${key}`)), "1 minute")
+    }
+    yield* Effect.sleep(1)
+    collectGarbage()
+    assert.lengthOf(winners, 20)
+    assert.isBelow(winners.filter((one) => one.deref() !== undefined).length, 5)
+  }).pipe(Effect.scoped, Effect.provide(Dlock.layerMemory)))
+
 it.live("A lock in a shared job takes no longer if the job has thousands of callers", () =>
   Effect.gen(function*() {
     const microsWith = (callers: number) =>

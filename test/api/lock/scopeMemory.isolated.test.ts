@@ -9,6 +9,7 @@ import * as Scope from "effect/Scope"
 import type { Lock } from "../../../src/index.js"
 import { Dlock } from "../../../src/index.js"
 import { collectGarbage } from "../../support/garbage.js"
+import { longTtl } from "../../support/longTtl.js"
 
 const heapUsed = Effect.andThen(
   Effect.promise(() => new Promise<void>((resolve) => setImmediate(resolve))),
@@ -22,6 +23,7 @@ describe("a lock that is released before its scope closes", () => {
   const takes: Record<string, Effect.Effect<Lock.Lease, unknown, Dlock.Dlock | Scope.Scope>> = {
     once: Dlock.once("k"),
     lock: Dlock.lock("k"),
+    "lock under a timeout": Effect.timeout(Dlock.lock("k"), "1 minute"),
     current: Effect.andThen(Dlock.lock("k"), Effect.map(Dlock.current("k"), Option.getOrThrow)),
     multi: Dlock.multi("k", "l"),
     take: Effect.flatMap(Dlock.semaphore("k", { permits: 2 }), (semaphore) => semaphore.take(2)),
@@ -31,7 +33,7 @@ describe("a lock that is released before its scope closes", () => {
     it.live(`A lock that was released leaves nothing in its scope: ${name}`, () =>
       Effect.gen(function*() {
         // An earlier lock of the scope stays held, as in a real program.
-        yield* Dlock.once("held")
+        yield* Dlock.once("held", { ttl: longTtl })
         const round = Effect.flatMap(take, (lock) => lock.release)
         const times = 5_000
         const grown: Array<number> = []
