@@ -19,6 +19,10 @@ export interface ScopedWork {
   readonly lease: LiveLease
   /** It runs in a fork, and another fiber closes its scope. */
   readonly isForked: boolean
+  /** The fiber that has acquired it has won a race, and the work runs in the caller of that race. */
+  readonly isRaced: boolean
+  /** Until the caller of that race resumes, there is no work to stop. On Effect 3 that takes further steps. */
+  isInRace: boolean
   phase: "running" | "stopping" | "over"
   /** A loss or a request to stop has come before the closing of its scope, and the scope must tell of it. */
   mustFail: boolean
@@ -41,12 +45,18 @@ export class ScopeJudge {
 
   constructor(private readonly world: World) {}
 
-  onGrant(process: Process, engine: Engine, lease: LiveLease, isForked: boolean): ScopedWork {
+  onGrant(process: Process, engine: Engine, lease: LiveLease, isForked: boolean, isRaced = false): ScopedWork {
     const times = { endsAt: -Infinity, closingAt: Infinity }
-    const work: ScopedWork = { process, engine, lease, isForked, phase: "running", mustFail: false, ...times }
+    const shape = { isForked, isRaced, isInRace: isRaced }
+    const work: ScopedWork = { process, engine, lease, phase: "running", mustFail: false, ...shape, ...times }
     this.open.add(work)
     this.world.count(isForked ? "unguarded holds in a fork" : "unguarded holds")
+    if (isRaced) this.world.count("unguarded holds after a race")
     return work
+  }
+
+  onAcquireOver(work: ScopedWork): void {
+    work.isInRace = false
   }
 
   onInterrupted(work: ScopedWork): void {
@@ -61,6 +71,7 @@ export class ScopeJudge {
     const { state } = lease
     const cause = state._tag !== "Held" ? "a loss" : state.isOverdue ? "maxHold" : "a request"
     this.world.count(`unguarded work${isForked ? " in a fork" : ""} stopped by ${cause}`)
+    if (work.isRaced) this.world.count(`unguarded work after a race stopped by ${cause}`)
   }
 
   onOver(work: ScopedWork): void {
@@ -94,7 +105,8 @@ export class ScopeJudge {
       const { isForked, lease, lease: { state, token }, phase, process } = work
       if (process.state !== "running") continue
       if (state._tag === "Held") work.endsAt = endOf(lease, state)
-      if (phase === "running" && mustStop(lease)) this.world.violate("G115: work under a lost scoped lock stops", token)
+      const isWorking = phase === "running" && !work.isInRace
+      if (isWorking && mustStop(lease)) this.world.violate("G115: work under a lost scoped lock stops", token)
       if (phase !== "over") this.checkKept(work)
       else if (!isForked && state._tag === "Held") this.world.violate("R83, R85: a lease ends with its work", token)
     }

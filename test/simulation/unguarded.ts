@@ -2,13 +2,32 @@
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Latch from "effect/Latch"
+import * as Option from "effect/Option"
 import * as Scope from "effect/Scope"
 import type { LockAcquisitionError } from "../../src/DlockError.js"
 import type { LeaseRequest } from "../../src/internal/lease/leaseEngine.js"
 import type { LiveLease } from "../../src/internal/lease/leaseScheduler.js"
 import { graceMillisOf } from "./holdLimits.js"
+import { present } from "./library.js"
 import type { ScopedWork } from "./scopeJudge.js"
 import type { Caller } from "./workload.js"
+
+type Race = <A, E, R>(acquiring: Effect.Effect<A, E, R>) => Effect.Effect<A, E, R>
+
+/** No world lasts that long, so the acquire always wins. */
+const duration = "1 day"
+const late = Effect.die("An acquire has outlasted its world")
+const timeout: Race = (acquiring) => Effect.timeoutOrElse(acquiring, { duration, orElse: () => late })
+
+const races: ReadonlyArray<Race> = [
+  timeout,
+  (acquiring) => timeout(timeout(acquiring)),
+  (acquiring) =>
+    Effect.flatMap(
+      Effect.timeoutOption(acquiring, duration),
+      (won) => Option.isSome(won) ? Effect.succeed(won.value) : late
+    )
+]
 
 export class UnguardedCall {
   /** Set at the grant, because a holder that was asked to stop before it never receives its lock. */
@@ -52,19 +71,29 @@ export class UnguardedCall {
     return Effect.sync(() => this.work && this.caller.world.judge.scopes[event](this.work))
   }
 
+  /** In the previous release, the winner of a race does not pass its lock on. */
+  private pickRace(): Race | undefined {
+    const { member: { process }, profile, world: { random } } = this.caller
+    return profile.hasRaces && process.library === present && random.chance(0.6) ? random.pick(races) : undefined
+  }
+
   /** A fork opens `settled` when its acquire has ended. */
   private hold(settled: Latch.Latch | undefined): Effect.Effect<void, never, Scope.Scope> {
     const { caller, caller: { engine, member: { process }, world }, request } = this
+    const race = this.pickRace()
     const acquiring = Effect.flatMap(
       Effect.scope,
       (scope) =>
         process.library.acquireFor(scope, engine, request, (lease) => {
           caller.onGiven(lease)
-          this.work = world.judge.scopes.onGrant(process, engine, lease, settled !== undefined)
+          this.work = world.judge.scopes.onGrant(process, engine, lease, settled !== undefined, race !== undefined)
         })
     )
-    return caller.acquire(request, acquiring, () => this.work?.lease).pipe(
-      Effect.ensuring(Effect.sync(() => settled && Latch.openUnsafe(settled))),
+    return caller.acquire(request, race?.(acquiring) ?? acquiring, () => this.work?.lease).pipe(
+      Effect.ensuring(Effect.sync(() => {
+        if (this.work) world.judge.scopes.onAcquireOver(this.work)
+        if (settled) Latch.openUnsafe(settled)
+      })),
       Effect.matchCauseEffect({
         onFailure: (cause) => caller.onNotGiven(request, cause),
         onSuccess: (lease) => world.judge.closings.watch(process, engine, lease, this.body(lease))
