@@ -49,16 +49,28 @@ describe.runIf(reachesLastCatch)("the last `catch` of a fiber", () => {
     assert.sameMembers(events.slice(1), ["next starts", "scope fails with Revoked"])
   })
 
-  it("R83: It gets the loss after the holder and its forks have stopped", async () => {
+  type Handler = (
+    worker: Effect.Effect<unknown, unknown, Scope.Scope>,
+    handled: Effect.Effect<void>
+  ) => Effect.Effect<unknown, unknown, Scope.Scope>
+
+  it.for(Object.entries<Handler>({
+    catch: (worker, handled) => Effect.catch(worker, () => handled),
+    tapError: (worker, handled) => Effect.tapError(worker, () => handled),
+    mapError: (worker) => Effect.mapError(worker, () => "mapped"),
+    orDie: (worker) => Effect.orDie(worker),
+    retry: (worker) => Effect.retry(worker, { times: 3 }),
+    catchCause: (worker) => Effect.catchCause(worker, () => Effect.void)
+  }))("R83: In a concurrent worker, `%s` does not change how the scope ends", async ([, handle]) => {
     const { a, b, events, note, play, start, work } = await makeStage()
-    const worker = Effect.all([a.once("k"), Effect.forkChild(work("fork", 200)), work("worker")])
-    await start(Effect.andThen(Effect.forkScoped(Effect.catch(worker, ({ _tag }) => note(_tag))), Effect.never))
+    const worker = handle(Effect.andThen(a.once("k"), work("worker")), note("handled"))
+    await start(Effect.andThen(Effect.all([worker, Effect.sleep(10)], { concurrency: 2 }), note("goes on")))
     await play(b.forceRelease("k"), 1_000)
-    assert.deepStrictEqual(events, ["worker stops", "fork stops", "LockLostError"])
+    assert.deepStrictEqual(events, ["worker stops", "scope fails with Revoked"])
   })
 
   it.for(["before", "inside and before"])(
-    "G115, R83: It does not get the loss of a lock from before it: %s",
+    "G115, R83: It does not run after the loss of a lock from before it: %s",
     async (where) => {
       const { a, b, events, note, play, start, work } = await makeStage()
       const inside = where === "before" ? work("worker") : Effect.andThen(a.once("other"), work("worker"))

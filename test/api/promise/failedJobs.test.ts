@@ -3,6 +3,7 @@ import { assert, describe, it } from "@effect/vitest"
 import { once } from "node:events"
 import { createServer } from "node:http"
 import type { AddressInfo } from "node:net"
+import { inspect } from "node:util"
 import { onTestFinished } from "vitest"
 import type { DlockPromise } from "../../../src/index.js"
 import { plainCron } from "../../support/plainCron.js"
@@ -160,6 +161,17 @@ describe("work that is spared", () => {
       for (const response of error.cause) assert.strictEqual(await response.text(), "no funds")
     })
   }
+
+  it("R84: A logger that prints the signal, or lists its fields, aborts nothing", async () => {
+    const { leaving } = await begin()
+    const { left } = await leaving(withLock, (signal) => [listenTo(signal), listenTo(combine(signal))])
+    for (const { signal } of left) {
+      assert.include(inspect({ config: { signal } }), "aborted: false")
+      for (const field in signal) Reflect.get(signal, field)
+    }
+    assert.deepStrictEqual(left.map(({ aborts }) => aborts), [0, 0])
+    assert.isTrue(combine(left[0]!.signal).aborted)
+  })
 
   it("A prefetch, a progress loop or a child process that the job has ended hears no abort", async () => {
     const { leaving, world } = await begin()

@@ -8,10 +8,9 @@ import { makeStage } from "../lifetime/stage.js"
 // What these functions do when the fields that they use were renamed.
 vi.mock("#edition", async (original) => {
   const edition = await original<typeof Edition>()
-  const { void: nothing } = await import("effect/Effect")
   const Internals: typeof Edition.Internals = {
     ...edition.Internals,
-    observeHeirs: () => nothing,
+    observeHeirs: () => {},
     hookLastCatch: edition.Internals.hookLastCatch && (() => undefined)
   }
   return { ...edition, Internals }
