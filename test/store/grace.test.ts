@@ -297,7 +297,7 @@ describe("the evidence that a server has replaced another", () => {
   })
 
   it("G117, R42: It does not count from a note without evidence if both servers have been running at a time", () => {
-    for (const [uptimeSeconds, expected] of [[25, 20_000], [35, 0]] as const) {
+    for (const [uptimeSeconds, expected] of [[25, 20_000], [29, 20_000], [30, 0], [35, 0]] as const) {
       const { about, ask, clock, redis, replaced } = make()
       const seen = ask(0)
       redis.database.clear()

@@ -269,7 +269,7 @@ export const keyOf = (world: World, { trusts }: Policy, hasIncidentsLeft: boolea
   const notes = [server.note, hasIncidentsLeft ? former?.note : undefined]
   const dates = [
     now,
-    server.startedAt + tickMillis,
+    server.startedAt,
     ...notes.flatMap((one) => one ? [one.createdAt, one.replacedAt] : [])
   ]
   const process = ({ late, saw, state: { blind, doubt, poll, seenAt, server: known, usedAt } }: Process) =>

@@ -54,12 +54,12 @@ function findReplacement(note, known, isKnown, createdAt, info, replication, for
   local isClustered = string.find(info, "_mode:cluster")
   local node = isKnown and known.node or isSeen and seenNode or isClustered and findNode() or ""
   local notedAt = isSeen and seenAt + 0 or 0
-  -- It can be a second too long.
-  local uptime = 1000 * math.max(0, (string.match(info, "uptime_in_seconds:(%d+)") or 0) - 1)
+  -- Redis subtracts whole seconds, so this can be a second too long or too short.
+  local uptime = 1000 * (string.match(info, "uptime_in_seconds:(%d+)") or 0)
   -- The process has known another server. This one can have run long before it got the address, and have been in use.
   if not isKnown and known.unseenMillis >= 0 then
     local usedAt = math.max(notedAt, math.floor(createdAt / 1000))
-    local isAfter = now - usedAt < known.unseenMillis and (notedAt > 0 or uptime < known.unseenMillis)
+    local isAfter = now - usedAt < known.unseenMillis and (notedAt > 0 or uptime + 1000 <= known.unseenMillis)
     return node, isAfter and usedAt or now
   end
   -- The note or the process knows this server.
@@ -70,7 +70,7 @@ function findReplacement(note, known, isKnown, createdAt, info, replication, for
   local wasPromoted = string.find(former, "[^0]")
   -- A slot that moves takes the note to a server that has replaced none.
   local isSuccessor = not isClustered or node ~= "" and node == seenNode or wasPromoted and former == seenHistory
-  return node, isSuccessor and now - (wasPromoted and 0 or uptime) or 0
+  return node, isSuccessor and now - (wasPromoted and 0 or math.max(0, uptime - 1000)) or 0
 end
 
 -- Returns `grace` and `graceAt`. A grace that no process has asked for in a day gives way to a shorter one.
