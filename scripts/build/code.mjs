@@ -143,6 +143,8 @@ export const writeCode = async (edition) => {
       // Peers have ES modules, or mark their CommonJS as made of one.
       interop: "esModule",
       generatedCode: "es2015",
+      // No export of a peer changes. Otherwise a shim reads each of Effect's through a getter, which slows every lock.
+      externalLiveBindings: false,
       hoistTransitiveImports: false
     })
   }
