@@ -26,6 +26,7 @@
  *
  * - with `Set-Cookie`, or with `Cache-Control: private` or `no-store`;
  * - with a `Vary` that would have given another caller a different response, unless there is a `key`;
+ * - after redirects that changed more of the URL than its scheme, host, port or trailing slash;
  * - a 304 or a 412, if the other caller has different conditions;
  * - bodies over `maxBodyBytes`, and streams: `text/event-stream`, and bodies that do not end within `maxBodyTime`.
  *
@@ -95,7 +96,8 @@ export interface Options<Request> {
   readonly ttl?: Edition.DurationInput | undefined
   /**
    * Cancels a shared request after this time, which includes the time for which its body is held back. Its callers then
-   * act on `onBackendError`. `Infinity` means no limit. Defaults to the layer's `fanout.maxRun`.
+   * act on `onBackendError`. `Infinity` means no limit. Defaults to the layer's `fanout.maxRun`, but ends at the
+   * latest 30 seconds after the caller that sent the request has given up.
    *
    * @since 4.14.0
    */
@@ -129,7 +131,7 @@ export interface Options<Request> {
    * {@link BackendError}, or with {@link FanoutError} if a result cannot be read. A connection that is known to be
    * down does not delay a request. A Redis that accepts connections but does not respond delays it by the layer's
    * `commandTimeout`. With `keep`, callers that joined a cacheable response wait again, and share a second request.
-   * `"fail"` also fails with `FanoutError` after the layer's `fanout.maxRun`. Defaults to `"run"`.
+   * `"fail"` also fails with `FanoutError` after `maxRun`. Defaults to `"run"`.
    */
   readonly onBackendError?: "run" | "fail" | undefined
 }
@@ -205,12 +207,11 @@ type IdentityOrKey = { readonly identity: string } | { readonly key: object }
  * the caller's own request. An error while the body is read fails the request.
  *
  * **Interruption**: a caller that is interrupted or times out does not affect the others. The request is interrupted
- * when no caller is left, or after the layer's `fanout.maxRun`. A timeout around the call does not replace that limit.
+ * when no caller is left, or after `maxRun`.
  *
  * **Gotchas**: it cannot see the cookies, tokens or certificates that the wrapped client adds, so `identity` must say
  * whose they are. If they differ between calls, use {@link layer}. A response that turns out to be a stream after a
- * part was read keeps its connection until it is read or its scope closes. The `url` of a shared response is the
- * request's, even after `fetch` followed a redirect.
+ * part was read keeps its connection until it is read or its scope closes.
  *
  * @example
  * ```ts
@@ -259,7 +260,7 @@ export const client: {
  * the handler.
  *
  * **Interruption**: a client that disconnects does not affect the others. The handler is interrupted when no client is
- * left, or after the layer's `fanout.maxRun`.
+ * left, or after `maxRun`.
  *
  * What a route hides from the access log and the span stays hidden for all requests that share its response. A request
  * that is cancelled while it waits never reaches its route, so its path is logged as `/REDACTED`.

@@ -14,6 +14,7 @@ import { randomUUID } from "node:crypto"
 import * as PresentHttp from "../../src/HttpFanout.js"
 import * as Present from "../../src/index.js"
 import { watch } from "../api/http/processes.js"
+import { listen } from "../api/http/upstream.js"
 import { redisUrl } from "../support/needs.js"
 import { untilFollowers } from "../support/processes.js"
 import { until } from "../support/until.js"
@@ -95,6 +96,25 @@ for (const [one, other] of [[previous, present], [present, previous]] as const) 
         assert.strictEqual(runs, 1)
       }))
   }
+
+  it.live(`${other} reads a redirected response that ${one} has cached`, () =>
+    Effect.gen(function*() {
+      const prefix = randomUUID()
+      const upstream = yield* listen(
+        ({ url }, response) =>
+          url === "/a" ? response.writeHead(301, { location: "/a/" }).end() : response.end("moved"),
+        true
+      )
+      for (const { Dlock, HttpFanout } of [libraries[one], libraries[other]]) {
+        const layer = Layer.provide(
+          HttpFanout.layer({ keep: "1 minute" }),
+          Dlock.layerRedis({ url: redisUrl(), prefix })
+        )
+        const text = Effect.flatMap(HttpClient.get(`${upstream.url}/a`), ({ text }) => text)
+        assert.strictEqual(yield* Effect.provide(text, layer), "moved")
+      }
+      assert.lengthOf(upstream.requests, 2)
+    }))
 
   for (const side of ["a client", "the middleware"] as const) {
     for (const [name, byKey] of [["without", {}], ["with", { key: () => "prices" }]] as const) {

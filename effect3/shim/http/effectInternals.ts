@@ -1,9 +1,10 @@
 /**
  * The counterpart of `src/internal/http/effectInternals.ts` for Effect 3, whose server keeps the state of a request in
- * public references. Only `senderOf` needs more.
+ * public references. Only `senderOf` and `sourceOf` need more.
  */
 import * as HttpApp from "@effect/platform/HttpApp"
 import type * as HttpClient from "@effect/platform/HttpClient"
+import type * as HttpClientResponse from "@effect/platform/HttpClientResponse"
 import * as HttpMiddleware from "@effect/platform/HttpMiddleware"
 import * as Effect from "effect3/Effect"
 import type * as Exit from "effect3/Exit"
@@ -19,6 +20,19 @@ export const senderOf = <E, R>(
   typeof client.postprocess === "function"
     ? Effect.succeed(client.postprocess)
     : Effect.as(warnOfEffect("`HttpFanout.client` shares no responses"), undefined)
+
+interface Source {
+  readonly redirected?: boolean | undefined
+  readonly url?: string | undefined
+}
+
+/** A response has no url here. A client wraps its `original` response, whose `source` is that of `fetch`. */
+export const sourceOf = (
+  response: HttpClientResponse.HttpClientResponse & {
+    readonly original?: HttpClientResponse.HttpClientResponse
+    readonly source?: Source
+  }
+): Source => response.original ? sourceOf(response.original) : response.source ?? {}
 
 export const canShareHandlers: Effect.Effect<boolean> = Effect.succeed(true)
 

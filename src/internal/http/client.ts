@@ -16,6 +16,7 @@ import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
 import * as Body from "./body.js"
 import { hostFor } from "./loopback.js"
+import * as Redirects from "./redirects.js"
 import type { FlightId, RequestFacts } from "./request.js"
 import * as Outcome from "./storedResponse.js"
 import { notShared, type ProducedOutcome } from "./unshared.js"
@@ -55,8 +56,8 @@ export const factsOf = (
   }))
 }
 
-/** The request as it is sent. Its headers include those that the program adds through `fetch`. */
-export type SentRequest = Pick<ClientRequest, "method" | "headers">
+/** The request as it is sent. Its url has the query, and its headers include those that are added through `fetch`. */
+export type SentRequest = Pick<ClientRequest, "method" | "url" | "headers">
 
 type Produced = ProducedOutcome<ClientResponse, HttpClientError.HttpClientError>
 
@@ -93,7 +94,7 @@ const ofResponse = (
   limits: Body.Limits
 ): Effect.Effect<Produced, HttpClientError.HttpClientError, Scope.Scope> => {
   const maxBytes = request.method === "HEAD" ? Infinity : limits.maxBytes
-  if (isUnshareable(response, isIgnoredHeader, maxBytes)) {
+  if (isUnshareable(response, request, isIgnoredHeader, maxBytes)) {
     return Effect.succeed(notShared(() => Effect.succeed(response)))
   }
   return Effect.map(bodyOf(response, limits), (body): Produced => {
@@ -102,7 +103,8 @@ const ofResponse = (
       return notShared((close) => {
         const stream = Stream.toReadableStream(Stream.ensuring(body.stream, close))
         const web = new globalThis.Response(stream, { status, headers })
-        return Effect.succeed(HttpClientResponse.fromWeb(response.request, web))
+        const moved = Redirects.withMove(web, request.url, Redirects.moveOf(response, request.url))
+        return Effect.succeed(HttpClientResponse.fromWeb(response.request, moved))
       })
     }
     return toOutcome(response, request, isIgnoredHeader, body.bytes)
@@ -111,9 +113,12 @@ const ofResponse = (
 
 const isUnshareable = (
   response: ClientResponse,
+  request: SentRequest,
   isIgnoredHeader: FlightId["isIgnoredHeader"],
   maxBytes: number
-): boolean => Outcome.isUnshareable(response, maxBytes, isIgnoredHeader) || !Cookies.isEmpty(response.cookies)
+): boolean =>
+  Outcome.isUnshareable(response, maxBytes, isIgnoredHeader) || !Cookies.isEmpty(response.cookies) ||
+  Redirects.mayBePrivate(response, request.url)
 
 const bodyOf = (response: ClientResponse, limits: Body.Limits) =>
   Effect.catchIf(
@@ -123,19 +128,24 @@ const bodyOf = (response: ClientResponse, limits: Body.Limits) =>
   )
 
 const toOutcome = (
-  { headers, status }: ClientResponse,
+  response: ClientResponse,
   request: SentRequest,
   isIgnoredHeader: FlightId["isIgnoredHeader"],
   body: Uint8Array | null
-): { readonly outcome: Outcome.StoredResponse } => ({
-  outcome: {
-    _tag: "Response",
-    status,
-    headers: Outcome.endToEnd(body === null ? headers : headersForBody(headers, body)),
-    body,
-    vary: Outcome.variants({ headers, status }, request.headers, isIgnoredHeader)
+): { readonly outcome: Outcome.StoredResponse } => {
+  const { headers, status } = response
+  const move = Redirects.moveOf(response, request.url)
+  return {
+    outcome: {
+      _tag: "Response",
+      status,
+      headers: Outcome.endToEnd(body === null ? headers : headersForBody(headers, body)),
+      body,
+      vary: Outcome.variants({ headers, status }, request.headers, isIgnoredHeader),
+      ...move && { move }
+    }
   }
-})
+}
 
 const ofError = (
   error: HttpClientError.HttpClientError,
@@ -152,7 +162,9 @@ const ofError = (
   const withResponse = (other: ClientResponse) =>
     other === response ? error : Edition.responseError(error.request, other, reason, info)
   // A body that broke off or was read before counts as none, so it is never too long.
-  if (isUnshareable(response, isIgnoredHeader, Infinity)) return Effect.succeed(notShared(() => Effect.fail(error)))
+  if (isUnshareable(response, request, isIgnoredHeader, Infinity)) {
+    return Effect.succeed(notShared(() => Effect.fail(error)))
+  }
   const shared: Effect.Effect<Produced, never, Scope.Scope> = Effect.catch(
     reason === "StatusCode" ? ofResponse(response, request, isIgnoredHeader, limits) : Effect.fail(error),
     () => Effect.succeed(toOutcome(response, request, isIgnoredHeader, null))
@@ -190,19 +202,22 @@ const headersForBody = (headers: Headers.Headers, bytes: Uint8Array): Readonly<R
 
 const hasNoBody = (status: number): boolean => status === 204 || status === 205 || status === 304
 
-const toResponse = (request: ClientRequest, { body, headers, status }: Outcome.StoredResponse): ClientResponse =>
-  HttpClientResponse.fromWeb(
-    request,
-    new globalThis.Response(hasNoBody(status) ? null : body, {
-      status,
-      headers: headers.map(([name, value]): [string, string] => [name, value])
-    })
-  )
+const toResponse = (
+  request: ClientRequest,
+  url: string,
+  { body, headers, move, status }: Outcome.StoredResponse
+): ClientResponse => {
+  const web = new globalThis.Response(hasNoBody(status) ? null : body, {
+    status,
+    headers: headers.map(([name, value]): [string, string] => [name, value])
+  })
+  return HttpClientResponse.fromWeb(request, Redirects.withMove(web, url, move))
+}
 
 /** Turns the outcome into the response for one request. Returns `None` if it does not fit the request. */
 export const replay = (
   request: ClientRequest,
-  { headers }: SentRequest,
+  { headers, url }: SentRequest,
   outcome: Outcome.HttpOutcome
 ): Effect.Effect<Option.Option<ClientResponse>, HttpClientError.HttpClientError> => {
   switch (outcome._tag) {
@@ -210,13 +225,13 @@ export const replay = (
       return Effect.succeedNone
     case "Response":
       return Outcome.matchesVary(outcome, headers)
-        ? Effect.succeed(Option.some(toResponse(request, outcome)))
+        ? Effect.succeed(Option.some(toResponse(request, url, outcome)))
         : Effect.succeedNone
     case "RequestError":
       return Effect.fail(Edition.requestError(request, outcome.reason, detailsFrom(outcome)))
     case "ResponseError": {
       if (!Outcome.matchesVary(outcome.response, headers)) return Effect.succeedNone
-      const response = toResponse(request, outcome.response)
+      const response = toResponse(request, url, outcome.response)
       return Effect.fail(Edition.responseError(request, response, outcome.reason, detailsFrom(outcome)))
     }
   }

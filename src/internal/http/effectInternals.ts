@@ -1,12 +1,14 @@
 /**
  * Everything that `HttpFanout` needs from Effect 4 beyond its public API: the state that the server keeps for a
  * request. It holds the functions that change the response, and what the access log and the server span must hide.
+ * A client's response hides whether it was redirected.
  * The edition for Effect 3 has `effect3/shim/http/effectInternals.ts` instead.
  */
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import type * as Exit from "effect/Exit"
 import type * as HttpClient from "effect/http/HttpClient"
+import type * as HttpClientResponse from "effect/http/HttpClientResponse"
 import * as HttpEffect from "effect/http/HttpEffect"
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
@@ -19,6 +21,15 @@ import { fromNames, toNames } from "./redaction.js"
 export const senderOf = <E, R>(
   client: HttpClient.HttpClient.With<E, R>
 ): Effect.Effect<HttpClient.HttpClient.Postprocess<E, R> | undefined> => Effect.succeed(client.postprocess)
+
+/** A client wraps its `original` response, whose `source` is that of `fetch`. Other clients tell only the url. */
+export const sourceOf = (
+  response: HttpClientResponse.HttpClientResponse & {
+    readonly original?: HttpClientResponse.HttpClientResponse
+    readonly source?: { readonly redirected?: boolean }
+  }
+): { readonly redirected?: boolean | undefined; readonly url?: string | undefined } =>
+  response.original ? sourceOf(response.original) : { redirected: response.source?.redirected, url: response.url }
 
 const Names = () => Schema.optional(Schema.Array(Schema.Union([Schema.String, Schema.instanceOf(RegExp)])))
 

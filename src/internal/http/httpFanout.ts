@@ -47,6 +47,12 @@ export const harmlessHeaders = Request.harmless
 
 const defaults = { maxBodyBytes: 524_288, maxBodyTime: "5 seconds" } as const
 
+/**
+ * Without `maxRun`, a request counts as hung once it has outlasted its own caller by this time. New callers would keep it
+ * going otherwise. A shorter time would cancel long polls, and multiply the requests to an overloaded upstream.
+ */
+const orphanMillis = 30_000
+
 /** A cache obeys these request headers itself. */
 const cacheHeaders = ["cache-control", "pragma"]
 
@@ -61,7 +67,7 @@ const decode = <Req>(options: HttpFanout.Options<Req>): HttpSettings<Req> => {
   const maxBytes = Options.payloadBytes("maxBodyBytes", options.maxBodyBytes ?? defaults.maxBodyBytes, maxBodyBytesMax)
   const maxMillis = Options.finiteMillis("maxBodyTime", options.maxBodyTime ?? defaults.maxBodyTime)
   const maxPayloadBytes = Math.ceil(maxBytes / 3) * 4 + overheadBytes
-  const fanout = { ttl, maxRun, onBackendError, maxPayloadBytes }
+  const fanout = { ttl, maxRun, onBackendError, maxPayloadBytes, ...maxRun === undefined && { orphanMillis } }
   // This refuses invalid options now, and not at the first request.
   const { maxRunMillis } = Options.decodeFanout(fanout, {
     ttlMillis: maxMillis,
@@ -208,10 +214,10 @@ const wrap = <E extends HttpClientError.HttpClientError, R>(
         if (Request.isUnsafe(facts)) {
           return yield* Client.executeUnsafe(alone, ownWrites.add(facts, invalidate(generationId)))
         }
-        if (Option.isNone(shared) || send === undefined) return yield* alone
+        if (Option.isNone(shared) || facts.url === undefined || send === undefined) return yield* alone
         const scope = Option.getOrUndefined(Context.getOption(own, Scope.Scope))
         const logName = Request.logNameOf(namespace, facts)
-        const sent = { method: request.method, headers: facts.headers }
+        const sent = { method: request.method, url: facts.url, headers: facts.headers }
         return yield* joinFlight<
           HttpClientResponse.HttpClientResponse,
           HttpClientError.HttpClientError,

@@ -26,6 +26,11 @@ const Cause: Schema.Codec<Cause> = Schema.Struct({
   cause: Schema.optionalKey(Schema.suspend((): Schema.Codec<Cause> => Cause))
 })
 
+/** What redirects have changed in the url. The rest of it can be a secret, and each caller has its own. */
+const Move = Schema.Struct({ origin: Schema.optionalKey(Schema.String), hasSlash: Schema.optionalKey(Schema.Boolean) })
+
+export type Move = typeof Move.Type
+
 export const StoredResponse = Schema.TaggedStruct("Response", {
   status: Schema.Int,
   statusText: Schema.optionalKey(Schema.String),
@@ -34,6 +39,8 @@ export const StoredResponse = Schema.TaggedStruct("Response", {
   body: Schema.NullOr(Schema.Uint8ArrayFromBase64),
   /** The request headers that the response depends on and the id does not contain. */
   vary: Schema.Array(Schema.Tuple([Schema.String, Schema.NullOr(Schema.String)])),
+  /** Releases before 4.21 ignore it. */
+  move: Schema.optionalKey(Move),
   /** Whether the handler was about to send the response itself. */
   served: Schema.optionalKey(Schema.Boolean),
   redaction: Schema.optionalKey(Redaction),
