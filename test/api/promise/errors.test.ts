@@ -64,6 +64,12 @@ describe("what the callers of a shared job get", () => {
     for (const thrown of values) assert.deepStrictEqual(await othersGet(setup, thrown), [thrown, thrown])
   })
 
+  test("A thrown object loses its nested objects that have methods", async (setup) => {
+    const error = Object.assign(new Error("bad gateway"), { headers: { authorization: "s3cret" } })
+    const copy = { status: 502, error: { name: "Error", message: "bad gateway" } }
+    assert.deepStrictEqual(await othersGet(setup, { status: 502, error, socket: new EventEmitter() }), [copy, copy])
+  })
+
   test("A copy has the fields that are `null`, but no constants of its class, and no stack of the job", async (setup) => {
     const thrown = Object.assign(new DOMException("late", "TimeoutError"), { detail: null })
     Object.defineProperty(thrown, "stack", { value: "s3cret", enumerable: true })
