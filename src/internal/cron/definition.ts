@@ -4,8 +4,10 @@ import * as Option from "effect/Option"
 import * as Result from "effect/Result"
 import type * as Lock from "../../Lock.js"
 import type { CronOptions } from "../../Singleton.js"
+import { refuseUnknown, unknownIn } from "../api/optionNames.js"
 import * as Options from "../api/options.js"
 import { messageOf } from "../diagnostics/foreignErrors.js"
+import { inBackticks } from "../diagnostics/log.js"
 import { excerpt, inQuotes } from "../util/listed.js"
 import type { Plan } from "./rules/due.js"
 import type { Ticks } from "./rules/ticks.js"
@@ -17,9 +19,14 @@ export interface Definition extends Plan {
   readonly lockOptions: Lock.Options
 }
 
+const cronOptions = {
+  ...{ timeZone: true, maxDelay: true, maxRun: true, recover: true, ttl: true, lockDelay: true, metadata: true }
+} satisfies Record<keyof CronOptions, true>
+
 /** The key must be valid. */
 export const define = (key: string, expression: string, options: Partial<CronOptions> = {}): Definition => {
   Options.checkObject(options, `{ maxRun: "1 hour", recover: false }`)
+  refuseUnknown("cron", unknownIn(options, cronOptions), `Its options are ${inBackticks(Object.keys(cronOptions))}`)
   const { lockDelay, maxDelay = "1 hour", maxRun, metadata, recover, timeZone = "UTC", ttl } = options
   if (maxRun === undefined || recover === undefined) throw missingOptions({ maxRun, recover })
   const lockOptions = { ttl, lockDelay, metadata, awaitRelease: true }
@@ -60,6 +67,14 @@ const misleadingZones = new Map(Object.entries({
   ...{ EST: "-05:00 without daylight saving time", MST: "-07:00 without daylight saving time" }
 }))
 
+/** Without this advice, people try `Etc/GMT+7`, which is valid, but seven hours behind UTC. */
+const adviceOnOffset = (name: unknown): string => {
+  const offset = typeof name === "string" ? /^(?:GMT|UTC)? ?([+-])(\d\d?)(?::?(\d\d))?$/i.exec(name) : null
+  if (offset === null) return ""
+  const [, sign, hours = "", minutes = "00"] = offset
+  return `. For a fixed offset from UTC, write "${sign}${hours.padStart(2, "0")}:${minutes}"`
+}
+
 const zoneOf = (name: unknown): DateTime.TimeZone => {
   const readAs = typeof name === "string" ? misleadingZones.get(name.toUpperCase()) : undefined
   if (readAs !== undefined) {
@@ -71,7 +86,10 @@ const zoneOf = (name: unknown): DateTime.TimeZone => {
   return Option.getOrThrowWith(
     // Effect 3 takes "GMT" for the beginning of an offset.
     typeof name === "string" ? DateTime.zoneFromString(name.replace(/^GMT$/i, "UTC")) : Option.none(),
-    () => Options.invalid("timeZone", `the name of a time zone, such as "Europe/Berlin"`, name)
+    () => {
+      const { message } = Options.invalid("timeZone", `the name of a time zone, such as "Europe/Berlin"`, name)
+      return new TypeError(message + adviceOnOffset(name))
+    }
   )
 }
 

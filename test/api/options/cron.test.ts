@@ -1,5 +1,6 @@
 /** How often a cron job asks the store, with options on both sides of the constants that limit that. */
 import { assert } from "@effect/vitest"
+import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { Dlock, Singleton } from "../../../src/index.js"
@@ -49,4 +50,12 @@ test("A job that has shut down has released its key, also on a layer with `await
       Effect.scoped
     )
     assert.deepStrictEqual([yield* running, yield* used], [1, 0])
+  }))
+
+test("`Singleton.cron` rejects an unknown option, instead of running on UTC", (start) =>
+  Effect.gen(function*() {
+    const { dlock } = yield* start()
+    const misspelt = { maxDelay: "1 hour", timezone: "Europe/Berlin" } as const
+    const cause = yield* Effect.flip(Effect.sandbox(schedule(dlock, "@daily", misspelt)))
+    assert.match(String(Cause.squash(cause)), /^TypeError.*no option `timezone`. Its options are `timeZone`/)
   }))

@@ -60,6 +60,8 @@ describe.concurrent("the error of the first call", () => {
       const wrong = yield* firstFailure(`redis://:${secret}@${addressOf(server)}`)
       told(wrong.error, "Refused", addressOf(server), "WRONGPASS", "the password is wrong")
       assert.include(wrong.log, "Cannot connect to Redis at")
+      const withoutColon = yield* firstFailure(`redis://${secret}@${addressOf(server)}`)
+      told(withoutColon.error, "Refused", "WRONGPASS", "needs a colon before it")
     }))
 
   test("The error says that Redis has reached its maximum number of clients", () =>

@@ -121,3 +121,21 @@ it("The expressions in the manual are valid", () => {
   assert.isAbove(expressions.length, 15)
   for (const expression of expressions) assert.doesNotThrow(() => define("k", expression, plainCron))
 })
+
+it.for(["0 0 1-7 * MON", "0 0 0 8-14 * 2", "0 0 1-7,15-21 * Monday", "0 0 25-31 * FRI", "0 0 1-7,20 * MON"])(
+  "%s is rejected, because it would run on the whole week and on every such weekday",
+  (expression) => assert.throws(() => firstTicks(1, expression), TypeError, /list the days.*MON#1/)
+)
+
+it.for(["0 0 1-7 * *", "0 0 1-7 * ?", "0 0 1-7 * */7", "0 0 1,2,3,4,5,6,7 * MON", "0 0 1-6 * MON", "0 0 1-8 * MON"])(
+  "%s is not mistaken for the first Monday",
+  (expression) => assert.lengthOf(firstTicks(1, expression), 1)
+)
+
+it.for(Object.entries({ "GMT+7": "+07:00", "utc-5": "-05:00", "UTC+5:30": "+05:30", "GMT-10": "-10:00" }))(
+  "The error about a time zone suggests its offset: %s",
+  ([zone, offset]) => {
+    assert.throws(() => firstTicks(1, "@daily", zone), TypeError, `write "${offset}"`)
+    assert.lengthOf(firstTicks(1, "@daily", offset), 1)
+  }
+)
