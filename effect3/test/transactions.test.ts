@@ -26,6 +26,9 @@ const client = SqlClient.make({
 const omit = (context: Context.Context<Dlock.Dlock>) => Context.omit(SqlClient.TransactionConnection)(context)
 
 transactions(Effect.map(Effect.provide(client, Reactivity.layer), (sql): Sql => ({
+  query: sql`select 1`,
+  transformed: (call, onStatement) =>
+    Statement.withTransformer(call, (one) => Effect.as(Effect.sync(onStatement), one)),
   withTransaction: sql.withTransaction,
   escapes: [(call) => Effect.mapInputContext(call, omit)]
 })))

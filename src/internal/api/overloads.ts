@@ -34,13 +34,11 @@ export const bodyFirst = <Overloads, Body, Key, Options>(
 
 /** For `f(key, body, options)` and `body.pipe(f(key, options))`. */
 export const keyFirst = <Overloads, Options, Body = Result>(
-  run: (site: CallSite | undefined, key: string, body: Body, options: Options | undefined) => Result,
-  needsSite: (key: string, options: Options | undefined) => boolean = () => true
+  run: (site: CallSite | undefined, key: string, body: Body, options: Options | undefined) => Result
 ): Overloads => {
   const either = (key: string, second: Body & Options, third?: Options) => {
-    const hasBody = isBody(second)
-    const site = needsSite(key, hasBody ? third : second) ? callSite() : undefined
-    return hasBody ? run(site, key, second, third) : (body: Body) => run(site, key, body, second)
+    const site = callSite()
+    return isBody(second) ? run(site, key, second, third) : (body: Body) => run(site, key, body, second)
   }
   // SAFETY: see above.
   return either as Overloads

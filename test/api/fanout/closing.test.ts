@@ -8,6 +8,7 @@ import * as Scope from "effect/Scope"
 import type { Dlock } from "../../../src/index.js"
 import { test } from "../../support/virtualProcesses.js"
 
+type Start = Parameters<Parameters<typeof test>[1]>[0]
 type Call = Effect.Effect<unknown, unknown, Scope.Scope>
 
 const slow = Effect.sleep("1 minute")
@@ -79,6 +80,80 @@ describe.each(Object.keys(reasons))("a job that runs for %s", (reason) => {
         yield* Scope.close(layer, Exit.void)
         assert.deepStrictEqual(yield* Fiber.join(followers), ["whole", "whole"])
         for (const id of ids) assert.strictEqual(yield* other.fanout(id, Effect.die("cached"), { keep }), "whole")
+      }))
+  }
+})
+
+describe("a job with `keep` that is uninterruptible when its layer closes", () => {
+  type Job = Effect.Effect<string, unknown, Scope.Scope>
+  const charge = Effect.uninterruptible(Effect.as(Effect.sleep(900), "charged"))
+  const orElse = (step: Call) => Effect.matchCause(step, { onFailure: () => "degraded", onSuccess: () => "degraded" })
+  const failing = Effect.uninterruptible(Effect.delay(Effect.fail("the pool has closed"), 900))
+
+  /** Closes the layer during the job, and returns what a follower and the next caller get. */
+  const afterClosing = (start: Start, jobOf: (dlock: Dlock.Service) => Job, leaves = false) =>
+    Effect.gen(function*() {
+      const layer = yield* Scope.make()
+      const [{ dlock }, { dlock: other }] = [yield* Scope.provide(start(), layer), yield* start()]
+      const call = dlock.fanout("id", jobOf(dlock), { keep: () => keep })
+      yield* Effect.forkScoped(leaves ? Effect.timeoutOption(call, 50) : call)
+      yield* Effect.sleep(200)
+      const again = other.fanout("id", Effect.succeed("ran again"), { keep })
+      const follower = yield* Effect.forkScoped(again)
+      yield* Effect.sleep(100)
+      yield* Scope.close(layer, Exit.void)
+      return [yield* Fiber.join(follower), yield* again]
+    })
+
+  const kept: Readonly<Record<string, (dlock: Dlock.Service) => Job>> = {
+    "alone": () => charge,
+    "in a span, with a `map`": () => Effect.withSpan(Effect.map(charge, String), "pay"),
+    "as the last step of a generator": () =>
+      Effect.gen(function*() {
+        const currency = yield* Effect.sync(() => "")
+        return currency + (yield* charge)
+      }),
+    "in a scope with a slow finalizer": () =>
+      Effect.scoped(Effect.andThen(Effect.addFinalizer(() => Effect.sleep(100)), charge)),
+    "under a lock": (dlock) => Effect.uninterruptible(dlock.withLock(charge, "lock")),
+    "after another `fanout`": (dlock) => Effect.andThen(dlock.fanout("token", Effect.succeed(1)), charge),
+    "with a last step whose failure it ignores": () =>
+      Effect.map(Effect.uninterruptible(Effect.ignore(failing)), () => "charged")
+  }
+  for (const [name, jobOf] of Object.entries(kept)) {
+    for (const leaves of [false, true]) {
+      test(`G31, R35: Its success is cached: ${name}${leaves ? ", after its caller has left" : ""}`, (start) =>
+        Effect.map(afterClosing(start, jobOf, leaves), (got) => assert.deepStrictEqual(got, ["charged", "charged"])))
+    }
+  }
+
+  const late = (call: Call) => Effect.uninterruptible(Effect.delay(orElse(call), 500))
+  const dropped: Readonly<Record<string, (dlock: Dlock.Service) => Job>> = {
+    "its failure": () => failing,
+    "a fallback for its failure": () => orElse(failing),
+    "a fallback for a resource": () => orElse(Effect.scoped(Effect.acquireRelease(failing, () => Effect.void))),
+    "a fallback for an inner `fanout`": (dlock) => Effect.uninterruptible(orElse(dlock.fanout("inner", slow))),
+    "a fallback for a later `fanout`": (dlock) => late(dlock.fanout("inner", slow, { keep })),
+    "a fallback for a later `push`": (dlock) => late(pushed(dlock))
+  }
+  for (const [name, jobOf] of Object.entries(dropped)) {
+    test(`G31, R78: Nobody gets ${name}`, (start) =>
+      Effect.map(afterClosing(start, jobOf), (got) => assert.deepStrictEqual(got, ["ran again", "ran again"])))
+  }
+
+  const nextSteps: Readonly<Record<string, (begin: () => string) => Job>> = {
+    "a second region": (begin) => Effect.andThen(charge, Effect.uninterruptible(Effect.sync(begin))),
+    "a synchronous step": (begin) => Effect.andThen(charge, Effect.sync(begin)),
+    "a promise": (begin) => Effect.andThen(Effect.withSpan(charge, "pay"), Effect.promise(async () => begin())),
+    "an interruptible part of the region": (begin) =>
+      Effect.uninterruptibleMask((restore) => Effect.andThen(charge, restore(Effect.sync(begin))))
+  }
+  for (const [name, jobOf] of Object.entries(nextSteps)) {
+    test(`G31, R78: It does not begin ${name}`, (start) =>
+      Effect.gen(function*() {
+        let steps = 0
+        const got = yield* afterClosing(start, () => jobOf(() => `step ${++steps}`))
+        assert.deepStrictEqual([steps, ...got], [0, "ran again", "ran again"])
       }))
   }
 })

@@ -28,6 +28,9 @@ const client = SqlClient.make({
 })
 
 transactions(Effect.map(Effect.provide(client, Reactivity.layer), (sql): Sql => ({
+  query: sql`select 1`,
+  transformed: (call, onStatement) =>
+    Effect.provideService(call, Statement.CurrentTransformer, (one) => Effect.as(Effect.sync(onStatement), one)),
   withTransaction: sql.withTransaction,
   escapes: [
     (call) => sql.afterCommit(Effect.asVoid(Effect.orDie(call))),

@@ -1,4 +1,4 @@
-/** The warning about a call inside a transaction. Each edition runs it on its own SQL client. */
+/** Calls inside a transaction: their warning, and what is cached. Each edition runs it on its own SQL client. */
 import * as TestEdition from "#test-edition"
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -10,12 +10,17 @@ import { Dlock } from "../../../src/index.js"
 type Call = Effect.Effect<unknown, unknown, Dlock.Dlock>
 
 export interface Sql {
+  /** Runs a statement. */
+  readonly query: Effect.Effect<unknown, unknown>
+  /** Calls back for each statement, with a transformer. */
+  readonly transformed: (call: Call, onStatement: () => void) => Call
   readonly withTransaction: (call: Call) => Call
-  /** The client's ways to run an effect outside the current transaction. */
+  /** The client's ways to run an effect outside the current transaction. The last one runs it at once. */
   readonly escapes: ReadonlyArray<(call: Call) => Call>
 }
 
 const job = Effect.succeed(1)
+const keep = "1 hour"
 const readWrite = Dlock.readWriteLock("k")
 const semaphore = Dlock.semaphore("k", { permits: 1 })
 
@@ -62,11 +67,81 @@ export const transactions = (makeSql: Effect.Effect<Sql>): void => {
       for (const _layer of [1, 2]) {
         const lines = yield* linesOf([...calls, ...calls].map(withTransaction))
         const subjects = Object.keys(warned).map((name) => `\`${name}\` was called inside a SQL transaction: "k"`)
-        assert.deepStrictEqual(lines.map((line) => /^.*?"k"/.exec(line)?.[0]), subjects)
+        assert.deepStrictEqual(lines.map((line) => /^.*?"k"/.exec(line)?.[0].replace(/ at \S+\d/, "")), subjects)
         assert.match(lines[0]!, /released before the commit.*Put `withTransaction` inside the lock/)
         assert.match(lines.at(-1)!, /never committed.*Call it outside `withTransaction`/)
       }
     }))
+
+  test("`fanout` warns once for each line that calls it", ({ withTransaction }) =>
+    Effect.gen(function*() {
+      const read = (id: string) => Dlock.fanout(id, job)
+      const cache = (id: string) => Dlock.fanout(id, job, { keep })
+      // The lines of a burst of calls are not recorded.
+      yield* Effect.sleep(10)
+      const lines = yield* linesOf([read("a"), read("b"), cache("c"), cache("d")].map(withTransaction))
+      const ids = lines.map((line) => / at .*transactions\.suite\.ts:\d+:\d+: "(.)"/.exec(line)?.[1])
+      assert.deepStrictEqual(ids, ["a", "c"])
+    }))
+
+  const declined = (call: Call) => Effect.andThen(call, Effect.fail("declined"))
+  const untraced = Effect.withTracerEnabled(false)
+  const cases: Readonly<Record<string, readonly [(sql: Sql, read: (job?: Call) => Call) => Call, boolean]>> = {
+    "a commit": [(sql, read) => sql.withTransaction(read()), true],
+    "a rollback": [(sql, read) => sql.withTransaction(declined(read())), false],
+    "an interruption": [
+      (sql, read) => Effect.timeout(sql.withTransaction(Effect.andThen(read(), Effect.never)), 20),
+      false
+    ],
+    "the rollback of a savepoint": [
+      (sql, read) => sql.withTransaction(Effect.ignore(sql.withTransaction(declined(read())))),
+      false
+    ],
+    "a rollback around its savepoint": [
+      (sql, read) => sql.withTransaction(declined(sql.withTransaction(read()))),
+      false
+    ],
+    "a rollback during the job": [
+      (sql, read) => {
+        const job = Effect.andThen(sql.query, Effect.sleep(50))
+        return Effect.andThen(Effect.ignore(sql.withTransaction(Effect.timeout(read(job), 10))), Effect.sleep(100))
+      },
+      false
+    ],
+    "a rollback, if a nested job ran the statement": [
+      (sql, read) => sql.withTransaction(declined(read(Dlock.fanout("inner", Effect.asVoid(Effect.orDie(sql.query)))))),
+      false
+    ],
+    "a rollback, if the job ran no statement": [(sql, read) => sql.withTransaction(declined(read(job))), true],
+    "a rollback, if the job had left the transaction": [
+      (sql, read) => sql.withTransaction(declined(read(sql.escapes.at(-1)!(sql.query)))),
+      true
+    ],
+    "a commit without a span": [(sql, read) => untraced(sql.withTransaction(read())), false],
+    "a commit whose span is hidden": [
+      (sql, read) => sql.withTransaction(Effect.withSpan(sql.withTransaction(read()), "root", { root: true })),
+      false
+    ],
+    "a commit without a span or a statement": [(sql, read) => untraced(sql.withTransaction(read(job))), true]
+  }
+  for (const [name, [run, isCached]] of Object.entries(cases)) {
+    test(`R87: A result is ${isCached ? "" : "not "}cached after ${name}`, (sql) =>
+      Effect.gen(function*() {
+        let runs = 0
+        const read = (job: Call = sql.query) =>
+          Dlock.fanout("price", Effect.map(Effect.orDie(job), () => ++runs), { keep, linger: keep })
+        yield* Effect.ignore(run(sql, read))
+        assert.deepStrictEqual([runs, yield* read()], [1, isCached ? 1 : 2])
+      }).pipe(Effect.provide(Dlock.layerMemory), TestEdition.silent))
+  }
+
+  test("R87: The program's transformer still sees the statements of a job", (sql) =>
+    Effect.gen(function*() {
+      let statements = 0
+      const read = Dlock.fanout("price", Effect.as(Effect.orDie(sql.query), 1), { keep })
+      yield* sql.transformed(sql.withTransaction(read), () => statements++)
+      assert.strictEqual(statements, 1)
+    }).pipe(Effect.provide(Dlock.layerMemory), TestEdition.silent))
 
   test("A call around or after a transaction does not warn", ({ withTransaction }) =>
     Effect.map(

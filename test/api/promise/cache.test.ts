@@ -7,7 +7,11 @@ import { copyOf } from "../../../src/internal/flight/copy.js"
 import { collectGarbage } from "../../support/garbage.js"
 import { longTtl } from "../../support/longTtl.js"
 import { sharedRedis } from "../../support/needs.js"
-import { manualJob, rejectionOf, test } from "./support.js"
+import { manualJob, rejectionOf, test, untilAborted } from "./support.js"
+
+type Job = DlockPromise.Job<DlockPromise.FanoutContext, string>
+
+const keep = "1 hour"
 
 const connect = () => DlockPromise.make({ ...sharedRedis(), ttl: longTtl })
 
@@ -19,6 +23,36 @@ describe("the cache for promises", () => {
     assert.isTrue((await job.started).aborted)
     assert.strictEqual(await a.fanout(key, () => 2), 2)
     await a.close()
+  })
+
+  const lateJobs = {
+    "never takes its signal": [(work) => () => work(), "charged"],
+    "has taken its signal": [(work) => ({ signal }) => work(signal), "ran again"],
+    "takes its signal at its end": [(work) => (context) => work().finally(() => context.signal), "ran again"]
+  } satisfies Record<string, [(work: (signal?: AbortSignal) => Promise<string>) => Job, string]>
+  for (const [name, [jobOf, expected]] of Object.entries(lateJobs)) {
+    test(`R35: If all callers of a job that ${name} have left, the next gets "${expected}"`, async ({ a, b, key }) => {
+      const [started, charged] = [Promise.withResolvers<void>(), Promise.withResolvers<string>()]
+      const [caller, inner] = [new AbortController(), manualJob()]
+      const work = () => (started.resolve(), charged.promise)
+      const calls = [[key, jobOf(work)], [`${key}:witness`, inner.run]] as const
+      const left = calls.map(([id, job]) => rejectionOf(a.fanout<unknown>(id, job, { keep, signal: caller.signal })))
+      await Promise.all([started.promise, inner.started])
+      caller.abort()
+      // Both jobs are cancelled in this order, and only the second shows it.
+      await Promise.all([...left, untilAborted(await inner.started)])
+      inner.resolve()
+      charged.resolve("charged")
+      assert.strictEqual(await b.fanout(key, () => "ran again", { keep }), expected)
+    })
+  }
+
+  test("R60: A success after `maxRun` is not cached, although the job never took its signal", async ({ a, b, key }) => {
+    const charged = Promise.withResolvers<string>()
+    await rejectionOf(a.fanout(key, () => charged.promise, { keep, maxRun: 50 }))
+    charged.resolve("late")
+    await nextTurn()
+    assert.strictEqual(await b.fanout(key, () => "ran again", { keep }), "ran again")
   })
 
   test("G98: Callers that reject the cached result share one run", async ({ a, b, key }) => {

@@ -16,7 +16,7 @@ vi.mock("#edition", async (original) => {
     ...edition.Internals,
     interrupterOf: (fiber) => ({ ...edition.Internals.interrupterOf(fiber), withdraw: nothing }),
     adaptContexts: () => {},
-    onInterruptible: () => false
+    beforeNextStep: () => true
   }
   return { ...edition, Internals }
 })

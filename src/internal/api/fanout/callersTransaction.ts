@@ -1,0 +1,72 @@
+/** Keeps what a job has read in its caller's SQL transaction from outliving a rollback in the cache (R87, transactions). */
+import * as Edition from "#edition"
+import * as Context from "effect/Context"
+import type * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
+import * as Option from "effect/Option"
+import * as Tracer from "effect/Tracer"
+import { logWarning } from "../../diagnostics/log.js"
+import type { Flights } from "../../flight/flightEngine.js"
+import { inQuotes } from "../../util/listed.js"
+import type { FanoutRequest } from "./outcomes.js"
+
+export class CallersTransaction {
+  /** False once the job has run a statement in the transaction, if a rollback would go unnoticed. */
+  allowsCaching = true
+
+  private constructor(
+    private readonly transaction: Edition.Internals.SqlTransaction,
+    private readonly spans: ReadonlyArray<Tracer.Span>,
+    private readonly forget: () => void
+  ) {}
+
+  static of(caller: Edition.AnyFiber, flights: Flights, { id, terms }: FanoutRequest): CallersTransaction | undefined {
+    const transaction = terms.keepMillis > 0 ? Edition.Internals.sqlTransactionOf(caller) : undefined
+    if (transaction === undefined) return undefined
+    const start = Edition.starter<never>(caller)
+    const forget = () =>
+      flights.retries.later({
+        attempt: flights.store.forget(id),
+        until: flights.now() + terms.keepMillis + terms.staleMillis,
+        onGivenUp: (cause) =>
+          start(logWarning(`${inQuotes(id)} can be cached although its transaction was rolled back. Forget it`, cause))
+      })
+    return new CallersTransaction(transaction, spansOfTransactions(caller), forget)
+  }
+
+  observe<A, E, R>(job: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> {
+    const { forget, spans, transaction: [connection, depth] } = this
+    return Edition.Internals.observeStatements(job, (fiber) => {
+      if (Edition.Internals.sqlTransactionOf(fiber)?.[0] !== connection) return
+      // A span that is not recorded has ended from the start.
+      this.allowsCaching &&= spans.length > depth && spans.every(({ status }) => status._tag === "Started")
+      if (this.allowsCaching) spans.forEach((span) => onRollbackOf(span).add(forget))
+    })
+  }
+}
+
+/** Only its span tells that a transaction or a savepoint was rolled back. */
+const spansOfTransactions = (fiber: Edition.AnyFiber): ReadonlyArray<Tracer.Span> => {
+  const spans: Array<Tracer.Span> = []
+  let span = Option.getOrUndefined(Context.getOption(Edition.contextOf(fiber), Tracer.ParentSpan))
+  for (; span?._tag === "Span"; span = Option.getOrUndefined(span.parent)) {
+    if (span.name === "sql.transaction") spans.push(span)
+  }
+  return spans
+}
+
+const callbacksBySpan = new WeakMap<Tracer.Span, Set<() => void>>()
+
+/** What to call after a rollback, before `withTransaction` returns. */
+const onRollbackOf = (span: Tracer.Span): Set<() => void> => {
+  const known = callbacksBySpan.get(span)
+  if (known !== undefined) return known
+  const [callbacks, end] = [new Set<() => void>(), span.end.bind(span)]
+  callbacksBySpan.set(span, callbacks)
+  span.end = (endTime, exit) => {
+    if (Exit.isFailure(exit)) callbacks.forEach((callback) => callback())
+    callbacks.clear()
+    end(endTime, exit)
+  }
+  return callbacks
+}
