@@ -211,7 +211,8 @@ type IdentityOrKey = { readonly identity: string } | { readonly key: object }
  *
  * **Gotchas**: it cannot see the cookies, tokens or certificates that the wrapped client adds, so `identity` must say
  * whose they are. If they differ between calls, use {@link layer}. A response that turns out to be a stream after a
- * part was read keeps its connection until it is read or its scope closes.
+ * part was read keeps its connection until it is read or its scope closes. If the wrapped client changes the path or
+ * the query other than by `mapRequest`, that counts as a redirect.
  *
  * @example
  * ```ts

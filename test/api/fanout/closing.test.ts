@@ -96,7 +96,7 @@ describe("a job with `keep` that is uninterruptible when its layer closes", () =
       const layer = yield* Scope.make()
       const [{ dlock }, { dlock: other }] = [yield* Scope.provide(start(), layer), yield* start()]
       const call = dlock.fanout("id", jobOf(dlock), { keep: () => keep })
-      yield* Effect.forkScoped(leaves ? Effect.timeoutOption(call, 50) : call)
+      yield* Effect.forkScoped(leaves ? Effect.timeout(call, 50) : call)
       yield* Effect.sleep(200)
       const again = other.fanout("id", Effect.succeed("ran again"), { keep })
       const follower = yield* Effect.forkScoped(again)

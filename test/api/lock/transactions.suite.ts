@@ -6,6 +6,9 @@ import * as HttpClient from "effect/http/HttpClient"
 import * as HttpClientResponse from "effect/http/HttpClientResponse"
 import * as HttpFanout from "../../../src/HttpFanout.js"
 import { Dlock } from "../../../src/index.js"
+import * as Memory from "../../../src/internal/memory/memoryStore.js"
+import * as Assembly from "../../../src/internal/service.js"
+import { until } from "../../support/until.js"
 
 type Call = Effect.Effect<unknown, unknown, Dlock.Dlock>
 
@@ -134,6 +137,20 @@ export const transactions = (makeSql: Effect.Effect<Sql>): void => {
         assert.deepStrictEqual([runs, yield* read()], [1, isCached ? 1 : 2])
       }).pipe(Effect.provide(Dlock.layerMemory), TestEdition.silent))
   }
+
+  test("R87: If the layer closes before Redis has forgotten a result, a warning names its id", (sql) =>
+    Effect.gen(function*() {
+      const lines: Array<string> = []
+      const store = yield* (yield* Memory.makeServer()).connect("a")
+      const dlock = Assembly.make({ ...store, flights: { ...store.flights, forget: () => Effect.never } }, {})
+      const read = Dlock.fanout("price", Effect.as(Effect.orDie(sql.query), 1), { keep })
+      yield* Effect.ignore(sql.withTransaction(declined(read))).pipe(
+        Effect.provideServiceEffect(Dlock.Dlock, dlock),
+        Effect.scoped,
+        TestEdition.loggedTo(({ message }) => lines.push(String(message)))
+      )
+      yield* until(() => lines.some((line) => line.startsWith(`"price" can be cached although`)))
+    }).pipe(Effect.scoped))
 
   test("R87: The program's transformer still sees the statements of a job", (sql) =>
     Effect.gen(function*() {

@@ -1,7 +1,7 @@
 /** Keeps what a job has read in its caller's SQL transaction from outliving a rollback in the cache (R87, transactions). */
 import * as Edition from "#edition"
 import * as Context from "effect/Context"
-import type * as Effect from "effect/Effect"
+import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Option from "effect/Option"
 import * as Tracer from "effect/Tracer"
@@ -24,12 +24,16 @@ export class CallersTransaction {
     const transaction = terms.keepMillis > 0 ? Edition.Internals.sqlTransactionOf(caller) : undefined
     if (transaction === undefined) return undefined
     const start = Edition.starter<never>(caller)
+    const warn = () =>
+      start(
+        logWarning(`${inQuotes(id)} can be cached although its transaction was rolled back. Call \`forget\` for it`)
+      )
     const forget = () =>
       flights.retries.later({
-        attempt: flights.store.forget(id),
+        // A closing layer interrupts a request that Redis does not answer.
+        attempt: Effect.onInterrupt(flights.store.forget(id), () => Effect.sync(warn)),
         until: flights.now() + terms.keepMillis + terms.staleMillis,
-        onGivenUp: (cause) =>
-          start(logWarning(`${inQuotes(id)} can be cached although its transaction was rolled back. Forget it`, cause))
+        onGivenUp: warn
       })
     return new CallersTransaction(transaction, spansOfTransactions(caller), forget)
   }
