@@ -18,10 +18,41 @@ class Socket {
 }
 
 class Account {
+  readonly status = 502
   readonly password = secret
   toJSON() {
     return { status: 502 }
   }
+}
+
+class ApiError extends Error {
+  readonly apiKey = secret
+  toJSON() {
+    return { status: 502 }
+  }
+}
+
+class Model {
+  readonly dataValues = { passwordHash: secret }
+  toJSON() {
+    return this.dataValues
+  }
+  toString() {
+    return "[object Model]"
+  }
+}
+
+class Connection {
+  readonly password = secret
+  toString() {
+    return "Connection(db)"
+  }
+}
+
+const redactable = {
+  token: secret,
+  [Symbol.for("~effect/Redactable")]: () => ({ status: 502 }),
+  [Symbol.for("effect/Inspectable/Redactable")]: () => ({ status: 502 })
 }
 
 const config = { headers: { authorization: secret }, validateStatus: () => true }
@@ -41,13 +72,15 @@ describe.each(Object.entries({
   "the cause of a failure": (cause: unknown) => stored(Exit.fail(new Upstream({ cause }))),
   "a cause that a schema declares as a defect": (cause: unknown) =>
     stored(Exit.fail(new Declared({ cause })), { error: Declared }),
-  "a defect": (defect: unknown) => stored(Exit.die(defect)),
-  "the exception of a promise job": thrown
+  "a defect": (defect: unknown) => stored(Exit.die(defect))
 }))("%s", (_, payloadOf) => {
   it.for(Object.entries({
     "a response": response,
     "a list of responses": [response],
     "an object with an error": { error: exception },
+    "an object with an error whose `toJSON` hides a field": { error: new ApiError(secret) },
+    "an object with an error that has a cause": { status: 502, error: new Error("", { cause: { token: secret } }) },
+    "an object with a value that redacts itself": { status: 502, redactable },
     "a model whose `toJSON` hides a field": new Account(),
     "a request of Effect": request,
     "an error whose cause is a response": new Error("502", { cause: response }),
@@ -63,7 +96,21 @@ describe.each(Object.entries({
     assert.match(payloadOf(value), /email.*cart.*Circular/s)
   })
 
+  it("shows no field that Effect would hide", () => {
+    for (const value of [new Connection(), new Model(), redactable]) {
+      const encoded = JSON.stringify(Schema.encodeSync(Schema.Defect())(value))
+      if (!encoded.includes(secret)) assert.notInclude(payloadOf(value), secret)
+    }
+  })
+
   it("is stored even if it has a bigint", () => assert.match(payloadOf({ status: 502, id: 7n }), /502/))
+})
+
+it("G42: In the cause of a promise job's exception, `toJSON` hides fields but adds none", () => {
+  for (const cause of [response, new Account(), new Model()]) {
+    assert.notInclude(thrown(new Error("", { cause })), secret)
+  }
+  assert.include(thrown(new Error("", { cause: new Account() })), "502")
 })
 
 it("A cause that its schema describes stays whole", () => {
@@ -106,4 +153,24 @@ it("G42: With either API, a getter is not stored if it quotes what was left out"
     assert.include(payload, `"isRetryable":true,"kind":"server"`)
     assert.notInclude(payload, secret)
   }
+})
+
+it("G42: The text of a tagged error's getter is stored only if it is a short label", () => {
+  class Rejected extends Data.TaggedError("Rejected")<{ readonly body: string }> {
+    get curl() {
+      return `curl -H 'Authorization: Bearer ${secret}'`
+    }
+    get token() {
+      return secret
+    }
+    get text() {
+      return this.body
+    }
+    get status() {
+      return 429
+    }
+  }
+  const payload = stored(Exit.fail(new Rejected({ body: "x".repeat(60_000) })))
+  assert.match(payload, /^\["failure".*"status":429/)
+  assert.notInclude(payload, secret)
 })

@@ -64,10 +64,10 @@ describe("what the callers of a shared job get", () => {
     for (const thrown of values) assert.deepStrictEqual(await othersGet(setup, thrown), [thrown, thrown])
   })
 
-  test("A thrown object loses its nested objects that have methods", async (setup) => {
-    const error = Object.assign(new Error("bad gateway"), { headers: { authorization: "s3cret" } })
-    const copy = { status: 502, error: { name: "Error", message: "bad gateway" } }
-    assert.deepStrictEqual(await othersGet(setup, { status: 502, error, socket: new EventEmitter() }), [copy, copy])
+  test("A thrown value that is neither an error nor JSON is refused, with the reason", async (setup) => {
+    for (const thrown of [new Response(), new EventEmitter(), { status: 502, error: new Error("bad gateway") }]) {
+      for (const error of await othersGet(setup, thrown)) assert.match(String(error), /FanoutError.*is not JSON/)
+    }
   })
 
   test("A copy has the fields that are `null`, but no constants of its class, and no stack of the job", async (setup) => {
