@@ -7,5 +7,5 @@ export const layerReport = <E, R>(writeReport: (file: string) => Effect.Effect<v
     "report",
     "0 3 * * *",
     ({ scheduledAt }) => writeReport(`${scheduledAt.toISOString()}.csv`),
-    { timeZone: "Europe/Berlin", maxRun: "30 minutes", recover: true }
+    { timeZone: "Europe/Berlin", maxRun: "30 minutes", recover: true, retry: { times: 5, delay: "1 minute" } }
   )

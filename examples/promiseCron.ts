@@ -7,7 +7,7 @@ const locks = DlockPromise.make({ url: REDIS_URL })
 const job = locks.cron("report", SCHEDULE, async ({ attempt, scheduledAt, signal }) => {
   console.log(`report for ${scheduledAt.toISOString()}, attempt ${attempt}`)
   await setTimeout(60_000, undefined, { signal }) // stands for your work, and throws if the signal is aborted
-}, { maxRun: "30 minutes", recover: true })
+}, { maxRun: "30 minutes", recover: true, retry: { times: 5, delay: "1 minute" } })
 
 // Use `on` rather than `once`, because npm and `timeout` can repeat a signal.
 const stopping = new Promise((resolve) => process.on("SIGINT", resolve).on("SIGTERM", resolve))

@@ -5,7 +5,7 @@ import { controls } from "../../src/internal/util/listed.js"
 /** Turns a duration into milliseconds, and adds that to its name. */
 const plain = (value: unknown): unknown => {
   if (Array.isArray(value)) return value.map(plain)
-  if (typeof value !== "object" || value === null) return value
+  if (typeof value !== "object" || value === null || value instanceof Date) return value
   return Object.fromEntries(
     Object.entries(value).map(([name, member]) =>
       Duration.isDuration(member) ? [`${name}Millis`, Duration.toMillis(member)] : [name, plain(member)]

@@ -5,7 +5,7 @@
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import type { Service } from "../../Dlock.js"
-import type { BackendError } from "../../DlockError.js"
+import type { BackendError, InvalidKeyError } from "../../DlockError.js"
 import type { CronAnswer } from "../port/cronRecord.js"
 import type { Job } from "./attempt.js"
 import type { Definition } from "./definition.js"
@@ -14,6 +14,7 @@ export { type CronRecord, isUncalled } from "../port/cronRecord.js"
 
 export interface Crons {
   readonly start: <R>(definition: Definition, job: Job<R>) => Effect.Effect<void, never, R | Scope.Scope>
+  readonly rerun: (key: string) => Effect.Effect<boolean, BackendError | InvalidKeyError>
   readonly inspect: (key: string) => Effect.Effect<CronAnswer, BackendError>
   /** The keys that have a record, sorted. */
   readonly keys: Effect.Effect<ReadonlyArray<string>, BackendError>
@@ -31,3 +32,6 @@ export const cronsOf = (dlock: Service & { readonly [crons]?: Crons }): Effect.E
     )
   )
 }
+
+export const rerunIn = (dlock: Service, key: string): ReturnType<Crons["rerun"]> =>
+  Effect.flatMap(cronsOf(dlock), ({ rerun }) => rerun(key))

@@ -3,18 +3,33 @@ import * as Effect from "effect/Effect"
 import { withErrorsNamed } from "../api/errorNames.js"
 import type { Env } from "../api/request.js"
 import { publicOperation } from "../api/spans.js"
+import { quoted } from "../diagnostics/log.js"
+import * as Key from "../port/key.js"
 import type { Page, Stores } from "../port/stores.js"
 import type { Crons } from "./access.js"
+import { Registry } from "./registry.js"
 import type { SchedulerOptions } from "./scheduler.js"
 import { startSchedule } from "./scheduler.js"
-import { SharedKeys } from "./sharedKeys.js"
+
+const notRegistered = (key: string): TypeError =>
+  new TypeError(
+    `effect-dlock: \`rerun\` found no cron job ${
+      quoted([key])
+    } in this process. Call it where the job is registered, ` +
+      "with the same `Dlock` layer or instance"
+  )
 
 export const makeCrons = (env: Env, store: Stores, options: SchedulerOptions): Crons => {
-  const sharedKeys = new SharedKeys()
+  const registry = new Registry()
   return {
     // In this order, a job stops counting when its shutdown begins, and not when its last run has ended.
     start: (definition, job) =>
-      Effect.andThen(startSchedule(env, definition, job, options), sharedKeys.add(definition.key)),
+      Effect.flatMap(startSchedule(env, definition, job, options), (rerun) => registry.add(definition.key, rerun)),
+    rerun: (key) =>
+      Effect.flatMap(Effect.fromResult(Key.validate(key)), () => registry.get(key) ?? Effect.die(notRegistered(key)))
+        .pipe(
+          publicOperation("rerun", key)
+        ),
     inspect: (key) => store.advance(key).pipe(publicOperation("inspect", key)),
     keys: Effect.gen(function*() {
       const keys = new Set<string>()

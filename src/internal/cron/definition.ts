@@ -1,6 +1,7 @@
 /** Checks the arguments of `cron`. No retry can cure an invalid one, so it throws a `TypeError`. */
 import * as DateTime from "effect/DateTime"
 import * as Option from "effect/Option"
+import * as Predicate from "effect/Predicate"
 import * as Result from "effect/Result"
 import type * as Lock from "../../Lock.js"
 import type { CronOptions } from "../../Singleton.js"
@@ -20,26 +21,44 @@ export interface Definition extends Plan {
 }
 
 const cronOptions = {
-  ...{ timeZone: true, maxDelay: true, maxRun: true, recover: true, ttl: true, lockDelay: true, metadata: true }
+  ...{ timeZone: true, maxDelay: true, maxRun: true, recover: true, retry: true },
+  ...{ ttl: true, lockDelay: true, metadata: true }
 } satisfies Record<keyof CronOptions, true>
 
 /** The key must be valid. */
 export const define = (key: string, expression: string, options: Partial<CronOptions> = {}): Definition => {
   Options.checkObject(options, `{ maxRun: "1 hour", recover: false }`)
   refuseUnknown("cron", unknownIn(options, cronOptions), `Its options are ${inBackticks(Object.keys(cronOptions))}`)
-  const { lockDelay, maxDelay = "1 hour", maxRun, metadata, recover, timeZone = "UTC", ttl } = options
+  const { lockDelay, maxDelay = "1 hour", maxRun, metadata, recover, retry, timeZone = "UTC", ttl } = options
   if (maxRun === undefined || recover === undefined) throw missingOptions({ maxRun, recover })
   const lockOptions = { ttl, lockDelay, metadata, awaitRelease: true }
   Options.decode(lockOptions, { ttlMillis: Infinity, delayMillis: 0 })
+  const maxDelayMillis = Options.maxDelayMillis(maxDelay)
   return {
     key,
     ticks: parse(expression, zoneOf(timeZone)),
     schedule: [...expression.trim().split(/\s+/), timeZone].join(" "),
-    maxDelayMillis: Options.maxDelayMillis(maxDelay),
+    maxDelayMillis,
     maxRunMillis: Options.millisOrInfinity("maxRun", maxRun),
     recovers: Options.flag("recover", recover),
+    retry: retry === undefined ? undefined : retryOf(retry, maxDelayMillis),
     lockOptions
   }
+}
+
+const retryOptions = { times: true, delay: true } satisfies Record<keyof NonNullable<CronOptions["retry"]>, true>
+
+const retryOf = (retry: NonNullable<CronOptions["retry"]>, maxDelayMillis: number): Plan["retry"] => {
+  const example = `{ times: 5, delay: "1 minute" }`
+  if (!Predicate.isObject(retry)) throw Options.invalid("retry", `an object such as ${example}`, retry)
+  const unknown = unknownIn(retry, retryOptions).map((name) => `retry.${name}`)
+  refuseUnknown("cron", unknown, `Write \`retry: ${example}\``)
+  const times = Options.count("retry.times", retry.times)
+  const delayMillis = Options.finiteMillis("retry.delay", retry.delay)
+  if (delayMillis >= maxDelayMillis) {
+    throw Options.invalid("retry.delay", "shorter than `maxDelay`, after which no retry starts", retry.delay)
+  }
+  return times === 0 ? undefined : { times, delayMillis }
 }
 
 /** Any default would be wrong for many jobs: it would end a slow run or spare a hung one, and lose a run or repeat it. */

@@ -36,6 +36,23 @@ it("The job runs at each tick, inside its lock, until `stop`. An exception is lo
   assert.strictEqual(vi.getTimerCount(), 0)
 })
 
+it("R88: `retry`, `listCrons` and `rerun` work as with Effect", async () => {
+  const { locks } = setup()
+  const attempts: Array<number> = []
+  const job = ({ attempt }: DlockPromise.CronContext) => assert.isAbove(attempts.push(attempt), 2)
+  locks.cron("k", each, job, { ...plainCron, retry: { times: 1, delay: "10 seconds" } })
+  assert.isFalse(await locks.rerun("k"))
+  await pass(65)
+  assert.deepInclude((await locks.listCrons())[0], { key: "k", state: "Failed", attempt: 1, retryAt: new Date(70_000) })
+  await pass(10)
+  assert.isTrue(await locks.rerun("k"))
+  await pass(1)
+  assert.deepInclude((await locks.listCrons())[0], { state: "Succeeded", attempt: 3, latestTick: new Date(60_000) })
+  assert.match(await locks.rerun("other").then(String, String), /^TypeError: .*found no cron job "other"/)
+  await locks.close()
+  assert.deepStrictEqual([attempts, vi.getTimerCount()], [[1, 2, 3], 0])
+})
+
 type Job = (signal: AbortSignal, locks: DlockPromise.Instance) => Promise<unknown>
 
 const step = () => new Promise((resolve) => setTimeout(resolve, 1_000))

@@ -59,3 +59,22 @@ test("`Singleton.cron` rejects an unknown option, instead of running on UTC", (s
     const cause = yield* Effect.flip(Effect.sandbox(schedule(dlock, "@daily", misspelt)))
     assert.match(String(Cause.squash(cause)), /^TypeError.*no option `timezone`. Its options are `timeZone`/)
   }))
+
+const invalidRetries = [
+  [3, /`retry` must be an object such as \{ times: 5, delay: "1 minute" \}, not 3/],
+  [{ times: 3 }, /`retry.delay` must be/],
+  [{ delay: 1_000 }, /`retry.times` must be an integer/],
+  [{ times: 1.5, delay: 1_000 }, /`retry.times` must be an integer/],
+  [{ attempts: 3, delay: 1_000 }, /no option `retry.attempts`/],
+  [{ times: 3, delay: "2 hours" }, /`retry.delay` must be shorter than `maxDelay`/]
+] as const
+
+for (const [retry, expected] of invalidRetries) {
+  test(`\`retry: ${JSON.stringify(retry)}\` is rejected`, (start) =>
+    Effect.gen(function*() {
+      const { dlock } = yield* start()
+      // SAFETY: JavaScript can pass anything.
+      const cause = yield* Effect.flip(Effect.sandbox(schedule(dlock, "@daily", { retry: retry as never })))
+      assert.match(String(Cause.squash(cause)), expected)
+    }))
+}

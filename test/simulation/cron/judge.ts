@@ -27,6 +27,8 @@ interface Write {
   readonly sentAt: number
   readonly answeredAt: number
   readonly storeTime: number
+  /** Whether it reopens a tick while a call of `rerun` is waiting in its process. */
+  readonly isForRerun: boolean
 }
 
 export interface Run {
@@ -40,6 +42,7 @@ export interface Run {
   readonly startedAt: number
   /** When its start was sent to the store, by the world's clock. */
   readonly claimedAt: number
+  readonly start: Write | undefined
   readonly events: Array<RunEvent>
   hasExited: boolean
   /** When its process released the lock without being forced to, by the world's clock. */
@@ -55,6 +58,9 @@ export class CronJudge {
   healedTick: number | undefined
   private readonly runs: Array<Run> = []
   private readonly writes: Array<Write> = []
+  /** Also those whose answer has never come. */
+  private readonly offers: Array<Pick<Write, "record" | "isForRerun">> = []
+  private readonly rerunning: Array<Process> = []
   /** The ticks of which the log says that they did not succeed. */
   private readonly reported = new Set<number>()
   private readonly announcedRepeats = new Set<string>()
@@ -82,8 +88,11 @@ export class CronJudge {
     const advance: Stores["advance"] = (key, offer) =>
       Effect.suspend(() => {
         const sentAt = this.world.now
+        const isForRerun = offer?.record.state === "Running" && offer.record.isReopened === true &&
+          this.rerunning.includes(process)
+        if (offer !== undefined) this.offers.push({ record: offer.record, isForRerun })
         return Effect.map(store.advance(key, offer), (answer) => {
-          const times = { sentAt, answeredAt: this.world.now, storeTime: answer.now }
+          const times = { sentAt, answeredAt: this.world.now, storeTime: answer.now, isForRerun }
           if (this.edit !== undefined) this.edit.since ??= answer.now
           if (offer !== undefined) this.writes.push({ process, record: offer.record, ...times })
           return answer
@@ -97,6 +106,14 @@ export class CronJudge {
     return { ...store, advance, leave }
   }
 
+  watchRerun(process: Process, rerun: Effect.Effect<boolean, unknown>): Effect.Effect<void> {
+    this.rerunning.push(process)
+    return Effect.map(Effect.exit(rerun), (exit) => {
+      this.rerunning.splice(this.rerunning.indexOf(process), 1)
+      if (Exit.isSuccess(exit)) this.world.count(exit.value ? "reruns" : "reruns refused")
+    })
+  }
+
   onAdmitted(process: Process): void {
     this.admittedAt.set(process, this.world.now)
   }
@@ -106,7 +123,7 @@ export class CronJudge {
     const tick = scheduledAt.getTime()
     const start = this.writes.findLast((write) => write.process === process && write.record.state === "Running")
     const times = { startedAt: process.now(), claimedAt: start?.sentAt ?? world.now, releasedAt: Infinity }
-    const run: Run = { process, lease, tick, attempt, fence, events: [], hasExited: false, ...times }
+    const run: Run = { process, lease, tick, attempt, fence, start, events: [], hasExited: false, ...times }
     const name = nameOf(run)
     this.runs.push(run)
     world.count("runs")
@@ -115,9 +132,15 @@ export class CronJudge {
     if (!isTick || tick > this.latest) world.violate("only a tick that has come starts", name)
     if (this.admittedAt.get(process) !== world.now) world.violate("a run begins when it is admitted", name)
     if (start?.record.tick !== tick || start.record.fence !== fence) world.violate("a run has a stored start", name)
-    else if (start.storeTime > tick + options.maxDelay) world.violate("nothing starts later than maxDelay", name)
-    else if (!options.recover && start.record.attempt > 1) world.count("runs of a tick that stayed due")
-    if (attempt > 1 && !options.recover) world.violate("without recover, a job sees the first attempt", name)
+    else if (start.storeTime > tick + options.maxDelay) {
+      if (start.isForRerun) world.count("reruns after maxDelay")
+      else world.violate("only a rerun starts later than maxDelay", name)
+    } else if (!options.recover && start.record.attempt > 1 && !start.record.isReopened) {
+      world.count("runs of a tick that stayed due")
+    }
+    if (attempt > 1 && !options.recover && !start?.record.isReopened) {
+      world.violate("without recover, a job sees the first attempt", name)
+    }
     if (attempt > 1 && !this.announcedRepeats.has(`${process.name} ${tick}`)) world.violate("a repeat is logged", name)
     return run
   }
@@ -221,6 +244,7 @@ export class CronJudge {
     const { healedTick = 0, profile: { period }, recordedAt, world } = this
     if (lossyFaults.some((fault) => world.counts.has(fault))) return world.count("worlds that can lose writes")
     for (const run of this.runs) this.checkRepeat(run)
+    for (const run of this.runs) this.checkReopening(run)
     for (let tick = recordedAt - recordedAt % period + period; tick < healedTick; tick += period) {
       const isDone = this.runs.some((run) => run.tick === tick && run.events.includes("succeeded"))
       world.count(isDone ? "ticks done" : "ticks reported")
@@ -228,11 +252,42 @@ export class CronJudge {
     }
   }
 
+  /** Each retry and each rerun begins a new series of attempts, within which only `recover` repeats one. */
+  private seriesOf({ start, tick }: Run): string {
+    const reruns = this.offers.filter(({ isForRerun, record }) =>
+      isForRerun && record.tick === tick && start?.record.isReopened && record.attempt <= start.record.attempt
+    )
+    return `${start?.record.retries} ${Math.max(0, ...reruns.map(({ record }) => record.attempt))}`
+  }
+
+  /** R88: counts the retries of a tick by its runs, and checks what has come before each. */
+  private checkReopening(run: Run): void {
+    const { profile: { options: { retry } }, world } = this
+    const { claimedAt, start, tick } = run
+    const name = nameOf(run)
+    const isDone = ({ answeredAt, record }: Write) =>
+      record.tick === tick && record.state === "Succeeded" && answeredAt < claimedAt
+    if (this.writes.some(isDone)) world.violate("a tick that has succeeded does not run again", name)
+    const earlier = this.runs.filter((other) => other.tick === tick && other.claimedAt < claimedAt)
+    if (!start?.record.isReopened || earlier.some((other) => this.seriesOf(other) === this.seriesOf(run))) return
+    const ofTick = this.offers.filter(({ record }) => record.tick === tick)
+    const reruns = new Set(ofTick.flatMap(({ isForRerun, record }) => isForRerun ? [record.attempt] : [])).size
+    const series = new Set([...earlier, run].flatMap((one) => one.start?.record.isReopened ? [this.seriesOf(one)] : []))
+    if (series.size > reruns + (retry?.times ?? 0)) world.violate("a tick has at most `times` retries", name)
+    if (reruns > 0) return
+    world.count(series.size > 1 ? "further retries" : "first retries")
+    const failures = ofTick.filter(({ record }) => record.state === "Failed" || record.state === "TimedOut")
+    if (new Set(failures.map(({ record }) => record.fence)).size < series.size) {
+      world.violate("each retry follows a failure", name)
+    }
+  }
+
   /** Attempts give the order, because a paused process can begin its run after the repeat. */
   private checkRepeat(run: Run): void {
     const { profile, world } = this
     const earlier = this.runs.filter((other) =>
-      other !== run && other.tick === run.tick && other.attempt <= run.attempt
+      other !== run && other.tick === run.tick && other.attempt <= run.attempt &&
+      this.seriesOf(other) === this.seriesOf(run)
     )
     if (earlier.length === 0) return
     const name = nameOf(run)

@@ -17,6 +17,7 @@ export interface Profile {
     readonly maxDelay: number
     readonly maxRun: number
     readonly recover: boolean
+    readonly retry: { readonly times: number; readonly delay: number } | undefined
   }
 }
 
@@ -31,6 +32,7 @@ export const profileOf = (random: Random): Profile => ({
     lockDelay: random.pick([0, 0, 300]),
     maxDelay: random.pick([1_000, 2_500, 6_000, 3_600_000]),
     maxRun: random.pick([Infinity, Infinity, 800, 4_000]),
-    recover: random.chance(0.7)
+    recover: random.chance(0.7),
+    retry: random.pick([undefined, undefined, { times: 1, delay: 700 }, { times: 3, delay: 100 }])
   }
 })

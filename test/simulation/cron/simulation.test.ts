@@ -13,6 +13,7 @@ const events = [
   ...["repeats after a loss", "repeats after a shutdown", "ticks done", "ticks reported"],
   ...["runs of a tick that stayed due", "sick hosts", "sick hosts after an outage"],
   ...["owed runs at an earlier tick", "owed runs at a later tick"],
+  ...["first retries", "further retries", "reruns", "reruns refused", "reruns after maxDelay"],
   "logged: did not finish, and is not repeated",
   "logged: drops ticks for a later one",
   "logged: missed a tick by more than `maxDelay`"

@@ -1,6 +1,6 @@
 /**
- * Simulates processes that share one cron job, on a server or a quorum with faults, while an operator deploys and
- * releases its lock. Then the faults end, and a tick must succeed. In some worlds, a sick host then joins.
+ * Simulates processes that share one cron job, on a server or a quorum with faults, while an operator deploys,
+ * releases its lock and reruns it. Then the faults end, and a tick must succeed. In some worlds, a sick host then joins.
  * At the end the fleet scales to zero, and returns with an edited schedule. The seed determines the whole run.
  */
 import * as Edition from "#edition"
@@ -10,6 +10,7 @@ import * as Fiber from "effect/Fiber"
 import { revoke } from "../../../src/internal/api/operations.js"
 import type { Admit } from "../../../src/internal/cron/admission.js"
 import { define } from "../../../src/internal/cron/definition.js"
+import type { Rerun } from "../../../src/internal/cron/rerun.js"
 import { startSchedule } from "../../../src/internal/cron/scheduler.js"
 import type { Stores } from "../../../src/internal/port/stores.js"
 import { admitAfter } from "../../support/admitAfter.js"
@@ -43,6 +44,7 @@ class Simulation implements Fleet {
   private readonly programs = new Map<Process, Fiber.Fiber<void>>()
   /** Of the processes that were not told to shut down. */
   private readonly stores = new Map<Process, Stores>()
+  private readonly reruns = new Map<Process, Rerun>()
   /** Its job always fails, and it is the nearest to the store. */
   private sickHost: Process | undefined
   /** Whether the job fails in every process. */
@@ -66,7 +68,7 @@ class Simulation implements Fleet {
   }
 
   private start(shift = 0): Process {
-    const { judge, profile, programs, stores, topology, world, world: { random } } = this
+    const { judge, profile, programs, reruns, stores, topology, world, world: { random } } = this
     const [rate, startMillis] = [random.between(0.995, 1.005), random.between(1, 1e6)]
     const process = new Process(new Host(world, `P${programs.size + 1}`, rate, startMillis))
     world.log(process.name, () => "starts")
@@ -81,10 +83,11 @@ class Simulation implements Fleet {
       const engine = yield* topology.connect(process, watch)
       const definition = define(key, `${shift / 1_000}-59/${profile.period / 1_000} * * * * *`, profile.options)
       const job = jobOf(world, profile, judge, process, isSick)
-      yield* startSchedule(envOf(engine), definition, (...input) => Effect.andThen(aim, job(...input)), {
+      const rerun = yield* startSchedule(envOf(engine), definition, (...input) => Effect.andThen(aim, job(...input)), {
         admit,
         standsBack: true
       })
+      reruns.set(process, rerun)
       // `Effect.never` would set a real timer.
       yield* Effect.sleep("1 day")
     })
@@ -154,6 +157,13 @@ class Simulation implements Fleet {
     })
   }
 
+  private rerun(process: Process): void {
+    process.arrive(() => {
+      const rerun = this.stores.has(process) ? this.reruns.get(process) : undefined
+      if (rerun !== undefined) process.run(this.judge.watchRerun(process, rerun))
+    })
+  }
+
   /** Each world has only some kinds of operations, so that they do not hide each other. */
   private operate(): void {
     const { world, world: { random } } = this
@@ -163,7 +173,9 @@ class Simulation implements Fleet {
       "shutdown": this.shutDown,
       "new process": this.startSoon,
       "askRelease": release(true),
-      "forceRelease": release(false)
+      "forceRelease": release(false),
+      // A double click reaches all processes.
+      "rerun": () => this.serving.forEach(([process]) => this.rerun(process))
     }
     for (const [name, operation] of Object.entries(operations).filter(() => random.chance(0.5))) {
       for (let times = random.pick([3, 12]); times > 0; times--) {

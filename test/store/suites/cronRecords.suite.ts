@@ -18,7 +18,15 @@ const inOrder = [
   offerOf({ state: "Stopped" }),
   offerOf({ attempt: 2 }),
   offerOf({ attempt: 10, state: "Stopped" }),
-  offerOf({ state: "Failed" }),
+  offerOf({ state: "Unfinished" }),
+  offerOf({ state: "Failed", retry: { at: 10_000, until: 19_999 } }),
+  offerOf({ attempt: 2, isReopened: true, retries: 1 }),
+  offerOf({ attempt: 2, isReopened: true, retries: 1, state: "Stopped" }),
+  offerOf({ attempt: 2, isReopened: true, retries: 1, state: "Unfinished" }),
+  offerOf({ attempt: 2, isReopened: true, retries: 1, state: "TimedOut" }),
+  offerOf({ attempt: 3, isReopened: true }),
+  offerOf({ attempt: 100_000, isReopened: true }),
+  offerOf({ attempt: 100_000, isReopened: true, state: "Cancelled" }),
   offerOf({ state: "Succeeded" }),
   offerOf({ tick: 10_000 })
 ]
@@ -43,7 +51,7 @@ export const cronRecords = ({ elapse, make, theorem }: Backend): void => {
   theorem("R70: Of two starts, and of two final ends, the first wins", () =>
     Effect.gen(function*() {
       const { a, key } = yield* world(make)
-      const ties = [[{}, { fence: 1 }], [{ state: "Cancelled" }, { state: "Unfinished", attempt: 2 }]] as const
+      const ties = [[{}, { fence: 1 }], [{ state: "Cancelled" }, { state: "Failed", attempt: 2 }]] as const
       for (const [first, second] of ties) {
         yield* a.store.advance(key, offerOf(first))
         assert.deepInclude(yield* a.store.advance(key, offerOf(second)), {

@@ -40,6 +40,17 @@ const setup = Effect.gen(function*() {
 
 const objectsIn = (text: string) => text.trim().split("\n").map((line) => JSON.parse(line))
 
+it.live("`dlock cron` shows a retry while it can still start", () =>
+  Effect.gen(function*() {
+    const { cron, store } = yield* setup
+    const [at, next] = [Date.parse("2099-01-01"), Date.parse("2100-01-01")]
+    yield* store.advance("a", offerOf({ state: "Failed", next, retry: { at, until: next - 1 } }))
+    yield* store.advance("b", offerOf({ state: "Failed", next, retry: { at: 10_000, until: 20_000 } }))
+    assert.match((yield* cron()).stdout, /\na .* failed, retry at 2099-01-01T00:00:00.000Z .*\nb .* failed {2}/)
+    const retries = objectsIn((yield* cron("--json")).stdout).map(({ retryAt }) => retryAt)
+    assert.deepStrictEqual(retries, ["2099-01-01T00:00:00.000Z", null])
+  }))
+
 it.live("`dlock cron` prints a row for each record, sorted by key, with one footnote", () =>
   Effect.gen(function*() {
     const { cron, store } = yield* setup
@@ -65,6 +76,8 @@ it.live("`dlock cron` prints a row for each record, sorted by key, with one foot
         timeZone: "BST",
         latestTick: null,
         state: "New",
+        attempt: 0,
+        retryAt: null,
         nextTick: "2100-01-01T00:00:00.000Z",
         isDue: false,
         holder: null
@@ -75,6 +88,8 @@ it.live("`dlock cron` prints a row for each record, sorted by key, with one foot
         timeZone: "Europe/Berlin",
         latestTick: "1970-01-01T00:00:09.000Z",
         state: "Failed",
+        attempt: 1,
+        retryAt: null,
         nextTick: "1970-01-01T00:00:20.000Z",
         isDue: true,
         holder: "web-1\n"

@@ -23,8 +23,11 @@ export const stopReasonOf = ({ reason }: LockLostError): StopReason =>
 export const recordAfter = (start: CronRecord, ending: Ending): CronRecord | undefined =>
   ending === "Lost" || ending === "Outage" ? undefined : { ...start, state: ending }
 
-/** Whether the last settled tick did not succeed. */
+/** Whether the job itself was at fault, and not its process, Redis or an operator. */
+export const isFailure = (ending: Ending): boolean => ending === "Failed" || ending === "TimedOut"
+
+/** Whether the last settled tick did not succeed. A retry does not interrupt the alert. */
 export const isFailing = (record: CronRecord): boolean => {
-  const settled = isOpen(record) ? record.before : record.state
+  const settled = isOpen(record) && !record.isReopened ? record.before : record.state
   return settled !== "Succeeded" && settled !== "New"
 }

@@ -14,7 +14,7 @@ MAX_AHEAD_MILLIS = 3600000
 ---@param keys CronKeys
 ---@param offer string
 ---@param tick digits
----@param step digits
+---@param step string
 ---@param expiresAt digits
 ---@return Advanced
 return function(keys, offer, tick, step, expiresAt)

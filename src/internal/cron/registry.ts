@@ -1,24 +1,30 @@
-/** Warns of two jobs with one key in a layer. They share a record, so either can run in place of the other. */
+/** The jobs of one layer. Warns of two with one key, which share a record, so either can run in place of the other. */
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import { logWarning, quoted } from "../diagnostics/log.js"
 import { makeFork } from "../runtime/fibers.js"
 import { cronSwapMillis } from "../timing/limits.js"
+import type { Rerun } from "./rerun.js"
 
 interface Sharers {
   /** The oldest first. */
-  readonly jobs: Set<symbol>
+  readonly jobs: Set<Rerun>
   hasWarned: boolean
 }
 
-export class SharedKeys {
+export class Registry {
   private readonly byKey = new Map<string, Sharers>()
 
+  /** The newest job with the key, which may be replacing an older one. */
+  get(key: string): Rerun | undefined {
+    return Array.from(this.byKey.get(key)?.jobs ?? []).at(-1)
+  }
+
   /** Counts a job until the scope closes. */
-  add(key: string): Effect.Effect<void, never, Scope.Scope> {
+  add(key: string, job: Rerun): Effect.Effect<void, never, Scope.Scope> {
     const { byKey } = this
     return Effect.uninterruptible(Effect.gen(function*() {
-      const [job, sharers] = [Symbol(), byKey.get(key) ?? { jobs: new Set<symbol>(), hasWarned: false }]
+      const sharers = byKey.get(key) ?? { jobs: new Set<Rerun>(), hasWarned: false }
       byKey.set(key, sharers)
       if (sharers.jobs.add(job).size > 1) {
         const fork = yield* makeFork
@@ -34,7 +40,7 @@ export class SharedKeys {
   }
 }
 
-const warnUnlessOldest = (key: string, sharers: Sharers, job: symbol): Effect.Effect<void> =>
+const warnUnlessOldest = (key: string, sharers: Sharers, job: Rerun): Effect.Effect<void> =>
   Effect.suspend(() => {
     const [oldest] = sharers.jobs
     if (oldest === job || sharers.hasWarned) return Effect.void
