@@ -16,8 +16,6 @@ const detached = AsyncLocalStorage.snapshot()
 
 /** Runs a consumer in one process at a time. Await `stop()` before `locks.close()`. */
 export const lead = (locks: DlockPromise.Instance, key: string, makeConsumer: () => Consumer, closeMillis = 30_000) => {
-  const shutdown = new AbortController()
-
   // A consumer cannot close while a job hangs or its broker is down, so it gets a deadline.
   const close = async (consumer: Consumer) => {
     const late = setTimeout(closeMillis, "late", { ref: false })
@@ -28,27 +26,13 @@ export const lead = (locks: DlockPromise.Instance, key: string, makeConsumer: ()
     signal.throwIfAborted()
     const consumer = makeConsumer()
     try {
-      await Promise.race([consumer.run(), once(signal, "abort")]) // the lock ends when this function returns
+      await Promise.race([consumer.run(), once(signal, "abort")]) // the key waits for this function
+      // If the job simply returned, this process would stay leader without consuming.
       if (!signal.aborted) throw new Error("The consumer has stopped by itself")
     } finally {
       await close(consumer).catch((error: unknown) => console.error(`The consumer of "${key}" did not close`, error))
     }
   }
 
-  const campaign = async ({ signal }: AbortController) => {
-    while (!signal.aborted) {
-      await locks.singleton(key, term, { signal }).catch((error: unknown) => {
-        if (error !== signal.reason) console.error(`The leader of "${key}" failed`, error)
-      })
-      await setTimeout(1000, undefined, { signal }).catch(() => {}) // rejects only at shutdown
-    }
-  }
-
-  const ended = detached(campaign, shutdown)
-  return {
-    stop: () => {
-      shutdown.abort()
-      return ended
-    }
-  }
+  return detached(() => locks.leader(key, term))
 }

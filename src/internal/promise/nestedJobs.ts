@@ -34,11 +34,11 @@ const onLossOf = (run: Run, stop: Stop): (() => void) | undefined => {
   return engine.watch(lease, () => run.hasSettled || stop(engine.lossOf(lease)))
 }
 
-/** After `maxRun`, the key of a cron job is released although the job may still run. */
-const onMaxRunOf = ({ cronSignal: signal }: Run, stop: Stop): (() => void) | undefined =>
+/** After `maxRun`, the key of a cron job or a leader is released although the job may still run. */
+const onMaxRunOf = ({ maxRunSignal: signal }: Run, stop: Stop): (() => void) | undefined =>
   signal && onAbort(signal, () => signal.reason.name === "TimeoutError" && stop(signal.reason))
 
-/** For `abortJob: true`. */
+/** For `abortJob: true`, and for the `maxRun` of a round. */
 export const abortedBy = <A>(signal: AbortSignal, start: StartJob<A>): StartJob<A> => (job) => {
   const abort = () => job.abort(signal.reason)
   if (signal.aborted) abort()

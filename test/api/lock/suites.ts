@@ -2,6 +2,7 @@
 import { describe } from "@effect/vitest"
 import type { World } from "../../support/processes.js"
 import { cron } from "../cron/cron.suite.js"
+import { rounds } from "../singleton/rounds.suite.js"
 import { singleton } from "../singleton/singleton.suite.js"
 import { acquiring } from "./acquiring.suite.js"
 import { backgroundRelease } from "./backgroundRelease.suite.js"
@@ -29,6 +30,7 @@ export const locks = (world: World): void => {
     readWrite(world)
     reentrancy(world)
     singleton(world)
+    rounds(world)
     cron(world)
   })
   listing(world)

@@ -3,6 +3,8 @@ import { assert, it } from "@effect/vitest"
 import { Dlock, DlockPromise } from "effect-dlock"
 import * as Effect from "effect/Effect"
 import * as Metric from "effect/Metric"
+import { waitFor } from "../../support/until.js"
+import { manualJob } from "./support.js"
 
 it("`metrics` returns Prometheus text, with one header for each metric and escaped labels", async () => {
   await using locks = DlockPromise.make(Dlock.layerMemory)
@@ -26,4 +28,16 @@ it("`metrics` returns Prometheus text, with one header for each metric and escap
   assert.includeMembers(types, ["# TYPE dlock_acquire_total counter", "# TYPE dlock_wait_seconds histogram"])
   assert.notMatch(after, /Infinity|of_the_program/)
   assert.lengthOf(new Set(types), types.length)
+})
+
+it("The success metric of a leader is 0 until a round has succeeded", async () => {
+  await using locks = DlockPromise.make(Dlock.layerMemory)
+  const success = async () => Number(/success_timestamp_seconds\{key="relay"\} (\S+)/.exec(await locks.metrics())?.[1])
+  const job = manualJob()
+  locks.leader("relay", job.run, { every: "1 minute", maxRun: "1 minute" })
+  await job.started
+  const before = await success()
+  job.resolve()
+  assert.strictEqual(before, 0)
+  await waitFor(async () => await success() > 1e9)
 })

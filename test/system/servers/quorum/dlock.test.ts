@@ -17,6 +17,7 @@ import { listing } from "../../../api/lock/listing.suite.js"
 import { multi } from "../../../api/lock/multi.suite.js"
 import { readWrite } from "../../../api/lock/readWrite.suite.js"
 import { reentrancy } from "../../../api/lock/reentrancy.suite.js"
+import { rounds } from "../../../api/singleton/rounds.suite.js"
 import { singleton } from "../../../api/singleton/singleton.suite.js"
 import { keysOf, open } from "../../../store/backends.js"
 import type { World } from "../../../support/processes.js"
@@ -109,6 +110,7 @@ describe.concurrent("side by side", () => {
   ) {
     suite(quorum)
   }
+  rounds(quorum)
 })
 listing(quorum)
 

@@ -1,0 +1,56 @@
+/** Checks the options of a leader. No retry can cure an invalid one, so it throws a `TypeError`. */
+import type * as Singleton from "../../../Singleton.js"
+import { inBackticks } from "../../diagnostics/log.js"
+import { refuseUnknown, unknownIn } from "../optionNames.js"
+import * as Options from "../options.js"
+
+export interface Pace {
+  readonly everyMillis: number
+  readonly maxRunMillis: number
+}
+
+export interface Plan {
+  readonly key: string
+  readonly options: Singleton.Options
+  readonly waitsForever: boolean
+  readonly holdMillis: number
+  /** Set if the work is one round. */
+  readonly pace: Pace | undefined
+}
+
+const commonOptions = {
+  ...{ every: true, maxRun: true, ttl: true, lockDelay: true, metadata: true, awaitRelease: true, hold: true }
+} satisfies Record<Exclude<keyof Singleton.LeaderOptions, "leader">, true>
+
+const optionsOf = { "Singleton.layer": { ...commonOptions, leader: true }, leader: commonOptions }
+
+/** The type of the layer lacks these, but programs pass them along in an object that they share with locks. */
+const lockOptions = { wait: true, reentrant: true, renew: true, maxHold: true }
+
+/** The key must be valid. */
+export const planOf = (operation: keyof typeof optionsOf, key: string, given: Singleton.LeaderOptions = {}): Plan => {
+  Options.checkObject(given, `{ every: "1 second", maxRun: "30 seconds" }`)
+  const known = optionsOf[operation]
+  const unknown = unknownIn(given, operation === "leader" ? known : { ...known, ...lockOptions })
+  refuseUnknown(operation, unknown, `Its options are ${inBackticks(Object.keys(known))}`)
+  const { waitMillis } = Options.decode(given, { ttlMillis: Infinity, delayMillis: 0 })
+  const holdMillis = Options.holdMillis(given.hold)
+  return { key, options: given, waitsForever: waitMillis === Infinity, holdMillis, pace: paceOf(given) }
+}
+
+const paceOf = ({ every, maxRun }: Singleton.LeaderOptions): Pace | undefined => {
+  if (every === undefined && maxRun === undefined) return undefined
+  if (every === undefined) {
+    throw new TypeError(
+      "effect-dlock: option `maxRun` limits one round of a leader, so it needs the option `every`. Without `every`, " +
+        "the job runs for as long as the process leads"
+    )
+  }
+  if (maxRun === undefined) {
+    throw new TypeError(
+      "effect-dlock: a leader with `every` needs the option `maxRun`. Set it well above the longest healthy round, " +
+        `such as "30 seconds". With Infinity, a round that hangs keeps the key from all other processes`
+    )
+  }
+  return { everyMillis: Options.finiteMillis("every", every), maxRunMillis: Options.millisOrInfinity("maxRun", maxRun) }
+}
