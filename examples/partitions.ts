@@ -1,5 +1,5 @@
-import { Context, Effect, FiberMap, Schedule, Tracer } from "effect"
-import { Dlock } from "effect-dlock"
+import { Context, Effect, FiberMap, Layer, Schedule, Tracer } from "effect"
+import { Dlock, Singleton } from "effect-dlock"
 
 /** Every process runs this. Each partition is worked on by one process, and all processes get an equal share. */
 export const spread = <E, R>(
@@ -19,7 +19,7 @@ export const spread = <E, R>(
           const rank = holders.filter(({ fencingToken }) => fencingToken < ownToken).length
           for (let partition = 0; partition < partitions; partition++) {
             // The singleton waits until the previous owner has stopped and closed its scope.
-            const owned = keepRunning(Dlock.singleton(`${name}:${partition}`, endless(Effect.scoped(work(partition)))))
+            const owned = Layer.launch(Singleton.layer(`${name}:${partition}`, work(partition)))
             if (partition % holders.length !== rank) yield* FiberMap.remove(running, partition)
             else yield* FiberMap.run(running, partition, owned, { onlyIfMissing: true })
           }

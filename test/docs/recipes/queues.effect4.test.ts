@@ -243,7 +243,7 @@ describe("the leader for promises", () => {
     start("a")
     await untilCompleted(1)
     expect(close).toHaveBeenCalledOnce()
-    assert.deepStrictEqual(errors, [["The leader of \"leader\" failed", error]])
+    expect(errors.map(String)).toEqual([expect.stringMatching(/A singleton failed.*"leader".*Error: down/)])
   })
 
   it("A consumer that stops by itself and then fails to close is reported twice, and replaced", async () => {
@@ -255,9 +255,9 @@ describe("the leader for promises", () => {
     await add("")
     start("a")
     await untilCompleted(1)
-    assert.deepStrictEqual(errors.map(([, error]) => String(error)), [
-      "Error: stuck",
-      "Error: The consumer has stopped by itself"
+    expect(errors.map(String)).toEqual([
+      expect.stringMatching(/did not close.*Error: stuck/),
+      expect.stringMatching(/A singleton failed.*Error: The consumer has stopped by itself/)
     ])
   })
 
