@@ -7,7 +7,7 @@ import type { CronRecord } from "../port/cronRecord.js"
 import type { Fork } from "../runtime/fibers.js"
 import { cronPollMillis, cronRetryMillis } from "../timing/limits.js"
 import type { Ledger } from "./ledger.js"
-import type { View } from "./rules/due.js"
+import type { Plan, View } from "./rules/due.js"
 import { rerunOf } from "./rules/due.js"
 
 /** Succeeds with whether it has started a run, and does not wait for its end. */
@@ -24,6 +24,7 @@ export interface RerunRequest {
 const triesMax = cronPollMillis / cronRetryMillis
 
 export const makeRerun = (
+  plan: Plan,
   ledger: Ledger,
   fork: Fork,
   tryTurn: (request: RerunRequest) => Effect.Effect<unknown, BackendError>,
@@ -31,11 +32,11 @@ export const makeRerun = (
 ): Rerun => {
   const run = (onStart: () => void) =>
     Effect.gen(function*() {
-      const wanted = rerunOf(yield* ledger.read)
+      const wanted = rerunOf(plan, yield* ledger.read)
       if (wanted === undefined) return
       // If another call has come first, its attempt counts for both, even if it has failed by now.
       const startOf = (view: View) => {
-        const start = rerunOf(view)
+        const start = rerunOf(plan, view)
         return start?.tick === wanted.tick && start.attempt === wanted.attempt ? start : undefined
       }
       let hasStarted = false

@@ -85,6 +85,9 @@ export const reconnectBackoff = Schedule.jittered(
 /** How often a process reads the record between two ticks, to notice that it was lost or that a clock has jumped. */
 export const cronIdleMillis = 600_000
 
+/** The same after a tick that has not succeeded. */
+export const cronFailingMillis = 30_000
+
 /** How often it looks again while another process holds the key. */
 export const cronPollMillis = 5_000
 

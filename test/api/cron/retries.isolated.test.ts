@@ -4,7 +4,7 @@ import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import { Dlock, Singleton } from "../../../src/index.js"
-import type { Fleet } from "./fleet.js"
+import type { Fleet, HostOptions } from "./fleet.js"
 import { storeError, test } from "./fleet.js"
 
 const failing = Effect.fail("down")
@@ -144,6 +144,27 @@ describe("`retry`", () => {
       assert.deepStrictEqual([yield* state, ...starts], ["Succeeded", "300/1", "300/2"])
     }))
 
+  test("R88: With `recover`, an outage uses the one restart, and then the retries", ({ at, host, starts, state }) =>
+    Effect.gen(function*() {
+      const work = Effect.suspend(() => starts.length < 4 ? storeError() : Effect.void)
+      yield* Effect.andThen(host({ when, retry, recover: true, work }), at(400))
+      assert.deepStrictEqual([yield* state, starts.length], ["Succeeded", 4])
+    }))
+
+  test("R88: A process repeats no tick while its own attempt at it is still running", ({ at, host, starts }) =>
+    Effect.gen(function*() {
+      const work = Effect.suspend(() =>
+        starts.length === 1 ? Effect.ensuring(Effect.never, Effect.sleep(60_000)) : Effect.void
+      )
+      const { rerun } = yield* host({ when, retry, maxRun: 5_000, work })
+      yield* at(330)
+      const call = yield* Effect.forkScoped(rerun)
+      yield* at(364, 0.5)
+      assert.deepStrictEqual([yield* Fiber.join(call), ...starts], [false, "300/1"])
+      yield* at(371)
+      assert.deepStrictEqual(starts, ["300/1", "300/2"])
+    }))
+
   test("R88: A shutdown restarts a retry only with `recover`, which uses up no retry", ({ at, host, starts }) =>
     Effect.gen(function*() {
       const options = { when, recover: true, retry: { times: 2, delay: 10_000 } }
@@ -172,9 +193,13 @@ describe("`rerun`", () => {
   test("R88: A missed tick runs as attempt 1", ({ at, host, starts }) =>
     Effect.gen(function*() {
       yield* Effect.andThen((yield* host({ when })).shutDown, at(400))
-      const { rerun } = yield* host({ when, maxDelay: 5_000 })
-      yield* at(401)
-      assert.deepStrictEqual([yield* rerun, ...starts], [true, "300/1"])
+      // The schedule has not yet stored that the tick was missed.
+      const onAdvance: HostOptions["onAdvance"] = (send, offer) =>
+        offer?.state === "Missed" ? Effect.delay(send, 700) : send
+      const { rerun } = yield* host({ when, maxDelay: 5_000, onAdvance })
+      const call = yield* Effect.forkScoped(rerun)
+      yield* at(403, 0.5)
+      assert.deepStrictEqual([yield* Fiber.join(call), ...starts], [true, "300/1"])
     }))
 
   test("R88: Two calls that have both seen the failure run the job once, even if that fails at once", (fleet) =>
@@ -209,6 +234,17 @@ describe("`rerun`", () => {
       yield* Effect.andThen(at(302), operator.askRelease(key))
       yield* Effect.andThen(at(320), rerun)
       yield* at(331)
+      assert.deepStrictEqual(starts, ["300/1", "300/2", "300/3"])
+    }))
+
+  test("R88: Another process restarts it within 30 seconds", ({ at, host, starts }) =>
+    Effect.gen(function*() {
+      const work = Effect.suspend(() =>
+        starts.length === 1 ? failing : starts.length === 2 ? Effect.never : Effect.void
+      )
+      const start = host({ when, recover: true, work })
+      const [{ rerun, shutDown }] = yield* Effect.all([start, start])
+      yield* Effect.all([at(310), rerun, shutDown, at(341)])
       assert.deepStrictEqual(starts, ["300/1", "300/2", "300/3"])
     }))
 

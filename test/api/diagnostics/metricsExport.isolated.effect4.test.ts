@@ -1,11 +1,13 @@
 /** The exported metrics, and whether they have all that the dashboard and the alerts in docs/dashboards use. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
 import * as PrometheusMetrics from "effect/observability/PrometheusMetrics"
 import { readFileSync } from "node:fs"
 import { Dlock, Singleton } from "../../../src/index.js"
 import { sharedRedis } from "../../support/needs.js"
 import { plainCron } from "../../support/plainCron.js"
+import { until } from "../../support/until.js"
 
 /** Parses the text format of Prometheus into the labels of each metric, and the values of each label. */
 const read = (text: string) => {
@@ -37,6 +39,8 @@ describe("metrics for Prometheus", () => {
     Effect.gen(function*() {
       yield* Dlock.withLock(Effect.void, "k")
       yield* Dlock.singleton("nightly", Effect.void)
+      yield* Layer.build(Singleton.layer("outbox", Effect.void, { every: "1 second", maxRun: "1 second" }))
+      yield* until(() => Effect.runPromise(PrometheusMetrics.format()), (text) => text.includes(`key="outbox"`))
       yield* Effect.provide(Effect.void, Singleton.cron("report", "0 3 * * *", Effect.void, plainCron))
       const series = read(yield* PrometheusMetrics.format())
       for (const [file, expressionsOf] of Object.entries(expressions)) {

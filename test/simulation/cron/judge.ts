@@ -210,10 +210,18 @@ export class CronJudge {
       if ((events[0] === "failed" || events[0] === "revoked") && ends.length === 0) {
         this.world.violate("a final end is stored", nameOf(run))
       }
-      if (events[0] === "hit by an outage" && ends.includes("Failed")) {
+      const mayBeRetried = this.profile.options.retry !== undefined
+      if (events[0] === "hit by an outage" && ends.includes("Failed") && (!mayBeRetried || this.couldRestart(run))) {
         this.world.violate("with recover, an outage does not end a tick", nameOf(run))
       }
     }
+  }
+
+  /** Whether a restart was left for its tick, and would have been in time until its end was stored. */
+  private couldRestart(run: Run): boolean {
+    const lateAt = run.tick + this.profile.options.maxDelay - this.world.server.backMillis - 1_000
+    return run.start?.record.losses === 0 && !this.world.counts.has("server clock step") &&
+      this.endsOf(run).every(({ storeTime }) => storeTime < lateAt)
   }
 
   /** Call it while no process is up. Returns the next tick of the old schedule. */
