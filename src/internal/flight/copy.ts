@@ -28,14 +28,17 @@ export const measuredCopyOf = <A>(result: A): { readonly copy: A; readonly size:
     return empty
   }
   const builtInCopyOf = (value: object): object | undefined => {
-    if (isDate(value)) return new Date(value.getTime())
+    // Rows are full of bytes and dates, and each of the other checks is a call into C++.
+    if (isUint8Array(value)) {
+      size += Math.ceil(value.length / bytesPerValue)
+      // `Buffer.from(value)` would use a pool, which the copy's `buffer` would expose. Reading `buffer` is slow.
+      const bytes = Buffer.isBuffer(value) ? Buffer.alloc(value.length) : new Uint8Array(value.length)
+      bytes.set(value)
+      return bytes
+    }
+    if (value instanceof Date || isDate(value)) return new Date(value.getTime())
     if (isMap(value)) return fillLater(new Map<unknown, unknown>(), [...value], (map, entry) => map.set(...entry))
-    if (isSet(value)) return fillLater(new Set(), [...value], (set, item) => set.add(item))
-    if (!isUint8Array(value)) return undefined
-    size += Math.ceil(value.length / bytesPerValue)
-    // `Buffer.from(value)` would copy small bytes into a pool, which the copy's `buffer` would expose.
-    const bytes = new Uint8Array(value)
-    return Buffer.isBuffer(value) ? Buffer.from(bytes.buffer) : bytes
+    return isSet(value) ? fillLater(new Set(), [...value], (set, item) => set.add(item)) : undefined
   }
   const shallowCopyOf = (value: object): object => {
     // This spares most objects the slower checks.

@@ -18,6 +18,7 @@ import type { BatchRequest } from "../sending/request.js"
 import { tooLate } from "../sending/request.js"
 import type { ScriptServer } from "../sending/scriptServer.js"
 import type { Sender } from "../sending/sender.js"
+import type { Tracking } from "./tracking.js"
 
 /** What these requests need of their store. */
 export interface Context {
@@ -31,6 +32,7 @@ export interface Context {
   readonly commandTimeoutMillis: number
   readonly keysOf: (id: string) => Lua.FlightKeys
   readonly leave: FlightStore["leave"]
+  readonly tracking: Tracking | undefined
 }
 
 export class ReadCached implements BatchRequest<Lua.ReadCachedInput, CacheAnswer, CacheAnswer> {
@@ -41,8 +43,11 @@ export class ReadCached implements BatchRequest<Lua.ReadCachedInput, CacheAnswer
   readonly keys: readonly [Lua.CacheKeys]
   readonly waitsForConnection: boolean
 
+  private readonly onAnswer: ReturnType<Tracking["onRead"]>
+
   constructor(context: Context, private readonly request: CacheRequest) {
     const [state, , , outcomes] = context.keysOf(request.id)
+    this.onAnswer = context.tracking?.onRead(request, state)
     this.keys = [[state, outcomes]]
     this.token = request.knownRun ?? ""
     this.waitsForConnection = request.waitsForConnection
@@ -57,7 +62,8 @@ export class ReadCached implements BatchRequest<Lua.ReadCachedInput, CacheAnswer
     return Lua.packLookupTerms(input)
   }
 
-  read(answer: CacheAnswer): Effect.Effect<CacheAnswer> {
+  read(answer: CacheAnswer, serverMillis: number): Effect.Effect<CacheAnswer> {
+    this.onAnswer?.(answer, serverMillis)
     return Effect.succeed(answer)
   }
 }

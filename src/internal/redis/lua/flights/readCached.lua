@@ -48,8 +48,9 @@ return function(flight, keepMillis, staleMillis, acceptsFailure, maxAgeMillis, k
   local cache = readCache(flight)
   if not cache or cache.age > maxAgeMillis then return "Gone" end
   local isUsable, keep = isFresh(cache, keepMillis, acceptsFailure), math.min(keepMillis, cache.keep)
+  -- `HLEN` keeps the payload from looking idle to Redis's eviction.
   local payload = (isUsable or not cache.isFailure) and
-    (flight.cached == knownRun and "" or call("HGET", flight.outcomes, flight.cached))
+    (flight.cached == knownRun and call("HLEN", flight.outcomes) > 0 and "" or call("HGET", flight.outcomes, flight.cached))
   if not payload then return "Gone" end
   local isStale = not isUsable and staleMillis > 0 and cache.age <= keep + staleMillis
   ---@rare

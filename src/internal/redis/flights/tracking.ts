@@ -1,0 +1,190 @@
+/**
+ * Serves repeated hits without a script (R89, tracked hits). Redis reports on the connection for commands when a tracked key
+ * changes. So the reply to a `TIME` there proves that all earlier changes are known, and it gives each outcome its age.
+ */
+import { BackendError } from "../../../DlockError.js"
+import type { CacheAnswer, CacheRequest, Found, RecheckRequest } from "../../port/flightStore.js"
+import * as Key from "../../port/key.js"
+import { detached } from "../../runtime/background.js"
+import type { Failure } from "../connection/failure.js"
+import type { Link } from "../connection/link.js"
+import type { Client, Reports } from "../driver/driver.js"
+import type { Soon } from "../sending/outbox.js"
+import type { ScriptServer } from "../sending/scriptServer.js"
+import { serverMillisOf } from "../sending/serverQueries.js"
+
+export interface Options {
+  readonly link: Link
+  readonly server: ScriptServer
+  readonly reports: Reports
+  readonly prefix: string
+  readonly probeKey: () => string
+  readonly now: () => number
+  readonly soon: Soon
+}
+
+/** A key that Redis tracks for this connection. A report ends that, and deletes the entry. */
+interface Entry {
+  isConfirmed: boolean
+  /** What a script has found since, and the local time at which that was asked for. */
+  cached?: { readonly run: string; readonly keepMillis: number; readonly finishedAt: number; readonly readAt: number }
+}
+
+/** A script reads each outcome this often, so that Redis's eviction does not take a popular one for idle. */
+const readMillis = 1_000
+
+/** Redis tracks a key until it changes or expires, and no command ends that. */
+const entriesMax = 20_000
+
+/** Larger batches would let the process and Redis take turns, instead of working together. */
+const batchMax = 32
+
+/** A permission or some memory may have been added by then. */
+const retryMillis = 60_000
+
+/** Changes a key, and leaves nothing behind. */
+export const touch = `redis.call("HSET", KEYS[1], "", "") return redis.call("DEL", KEYS[1])`
+
+export class Tracking {
+  private readonly entries = new Map<string, Entry>()
+  /** The epoch of the connection that the entries and `isOn` belong to. */
+  private epoch = -1
+  private isOn = false
+  private triedAt = -Infinity
+  private stopListening = () => {}
+  /** The requests for the next proof, which either wait for a connection or do not. */
+  private waiting: Array<RecheckRequest> = []
+
+  constructor(private readonly options: Options) {}
+
+  close(): void {
+    this.stopListening()
+    this.isOn = false
+    this.triedAt = -Infinity
+    this.entries.clear()
+  }
+
+  /** Call it before the script is sent, and the result with its answer. A change in between then shows. */
+  onRead(
+    { id, isPopular }: CacheRequest,
+    key: string
+  ): ((answer: CacheAnswer, serverMillis: number) => void) | undefined {
+    const entry = this.entryOf(id) ?? (isPopular ? this.track(id, key) : undefined)
+    if (entry === undefined) return undefined
+    const readAt = this.options.now()
+    return (answer, serverMillis) => {
+      if (answer._tag !== "Found") return void delete entry.cached
+      const { ageMillis, keepMillis, run } = answer
+      entry.cached = { run, keepMillis, finishedAt: serverMillis - ageMillis, readAt }
+    }
+  }
+
+  readonly recheck = (request: RecheckRequest): boolean => {
+    const entry = this.entryOf(request.id)
+    if (!entry?.isConfirmed || entry.cached?.run !== request.known.run) return false
+    if (this.options.now() - entry.cached.readAt >= readMillis) return false
+    if (this.waiting[0]?.waitsForConnection !== request.waitsForConnection) this.prove()
+    if (this.waiting.push(request) === 1) this.options.soon.next(this.prove)
+    else if (this.waiting.length === batchMax) this.prove()
+    return true
+  }
+
+  private entryOf(id: string): Entry | undefined {
+    const epoch = this.options.link.epoch()
+    if (epoch !== this.epoch) this.close()
+    this.epoch = epoch
+    return this.entries.get(id)
+  }
+
+  private readonly prove = (): void => {
+    const { options: { link, server }, waiting, waiting: [first] } = this
+    if (first === undefined) return
+    this.waiting = []
+    const answerAll = (answer?: BackendError) =>
+      this.options.soon.next(() => waiting.forEach(({ onAnswer }) => onAnswer(answer)))
+    detached(() =>
+      link.send({
+        waitsForConnection: first.waitsForConnection,
+        encode: () => ({ send: (client) => client.time() }),
+        onReply: (reply, sentAt) => {
+          const serverMillis = serverMillisOf(reply)
+          if (serverMillis === undefined) return answerAll()
+          server.onReply(serverMillis, sentAt)
+          // The readers of an id share one answer, so that it is decoded once.
+          const answers = new Map<string, Found | undefined>()
+          for (const request of waiting) {
+            const { run } = request.known
+            if (!answers.has(run)) answers.set(run, this.foundAt(serverMillis, request))
+            request.onAnswer(answers.get(run))
+          }
+        },
+        // After a refusal the script decides. After silence, it would wait a second time.
+        onFailure: (failure) =>
+          answerAll(isRefusal(failure) ? undefined : new BackendError({ operation: "fetchCached", ...failure })),
+        onReplyLost: () => {}
+      })
+    )
+  }
+
+  private foundAt(serverMillis: number, { id, known: { payload, run } }: RecheckRequest): Found | undefined {
+    const entry = this.entryOf(id)
+    if (!entry?.isConfirmed || entry.cached?.run !== run) return undefined
+    const ageMillis = serverMillis - entry.cached.finishedAt
+    if (ageMillis < 0) return undefined
+    return { _tag: "Found", run, payload, ageMillis, keepMillis: entry.cached.keepMillis }
+  }
+
+  private track(id: string, key: string): Entry | undefined {
+    if (!this.isOn) return void this.turnOn()
+    if (this.entries.size >= entriesMax) return undefined
+    const entry: Entry = { isConfirmed: false }
+    this.entries.set(id, entry)
+    // After an error the entry stays unconfirmed, so this id is not tried again.
+    this.send((client) => watch(client, key), () => entry.isConfirmed = true)
+    return entry
+  }
+
+  /** Only a report that arrives in time shows that the protocol, the permissions and whatever lies between allow tracking. */
+  private turnOn(): void {
+    const { link, now, prefix, probeKey, reports, server } = this.options
+    // A proxy in front of shards can answer before a shard's report has arrived.
+    const isOneServer = !server.needsOneSlot && link.server()?.replicationIds[0] && !link.server()?.isClustered
+    if (!link.isOpen() || !isOneServer || now() < this.triedAt + retryMillis) return
+    this.close()
+    this.triedAt = now()
+    const probe = probeKey()
+    let wasReported = false
+    this.stopListening = reports((key) => {
+      wasReported ||= key === probe
+      const name = key === undefined ? undefined : Key.parseRedisKey(prefix, key)
+      if (key === undefined) this.entries.clear()
+      else if (name?.kind === "flight") this.entries.delete(name.key)
+    })
+    const test = async (client: Client) => {
+      await client.call("CLIENT", "TRACKING", "ON", "OPTIN")
+      await watch(client, probe)
+      await client.eval(touch, 1, probe)
+      await client.time()
+    }
+    this.send(test, () => this.isOn = wasReported)
+  }
+
+  /** Calls back only after a success on the present connection. */
+  private send(send: (client: Client) => Promise<unknown>, onSuccess: () => void): void {
+    const { epoch, options: { link } } = this
+    const isWanted = () => link.epoch() === epoch
+    detached(() =>
+      link.send({
+        ...{ waitsForConnection: false, isWanted, onFailure: () => {}, onReplyLost: () => {} },
+        encode: () => ({ send }),
+        onReply: () => isWanted() && onSuccess()
+      })
+    )
+  }
+}
+
+/** With `OPTIN`, Redis tracks only the keys of the command that follows `CLIENT CACHING`, so locks cost no more. */
+const watch = (client: Client, key: string): Promise<unknown> =>
+  Promise.all([client.call("CLIENT", "CACHING", "YES"), client.call("EXISTS", key)])
+
+const isRefusal = ({ reason }: Failure): boolean => reason === "Refused" || reason === "RefusedForNow"
