@@ -72,6 +72,8 @@ export interface Session {
   readonly fanout?: ((work: Flights) => Promise<unknown>) | undefined
   readonly read?: ((work: Reads) => Promise<unknown>) | undefined
   readonly calls?: Calls | undefined
+  /** Removes a result from the cache. */
+  readonly forget?: ((id: string) => PromiseLike<unknown>) | undefined
   /** Acquires the locks and renews them. Resolves with a function that releases them. */
   readonly hold?: ((keys: ReadonlyArray<string>, ttlMillis: number) => Promise<() => Promise<unknown>>) | undefined
 }

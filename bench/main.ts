@@ -19,7 +19,7 @@ import { fanout } from "./scenarios/fanout.js"
 import { fleet } from "./scenarios/fleet.js"
 import { services, several, uncontended } from "./scenarios/free.js"
 import { held } from "./scenarios/held.js"
-import { hits } from "./scenarios/hits.js"
+import { coldHits, hits } from "./scenarios/hits.js"
 import { http } from "./scenarios/http.js"
 import { newKeys, released } from "./scenarios/newKeys.js"
 import { quorum } from "./scenarios/quorum.js"
@@ -42,6 +42,7 @@ const parts: Record<string, ReadonlyArray<Scenario>> = {
   quorum,
   held: [held],
   hits,
+  cold: coldHits,
   sizes: [sizes],
   // These come late, because Redis would expire their many keys during the rounds of other parts.
   keys: [newKeys],

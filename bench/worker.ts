@@ -23,6 +23,7 @@ import type {
   HoldWork,
   Order,
   ReadWork,
+  RewriteWork,
   Run,
   ServeWork,
   SteadyWork,
@@ -125,7 +126,7 @@ const read = async ({ callers, hasBuiltIns, ids, millis, payloadBytes }: ReadWor
   await can(session.read)({
     callers,
     nextId: () => ids[calls++ % ids.length]!,
-    again: forMillis(millis),
+    again: millis === "once" ? () => calls < ids.length : forMillis(millis),
     job: async () => {
       executions++
       return products
@@ -135,6 +136,25 @@ const read = async ({ callers, hasBuiltIns, ids, millis, payloadBytes }: ReadWor
     }
   })
   if (landed !== calls) throw new Error(`${calls - landed} calls got something else`)
+  return { executions, landed }
+}
+
+const rewrite = async ({ callers, ids, millis, payloadBytes }: RewriteWork): Promise<Report> => {
+  const [products, again] = [productsOf(payloadBytes), forMillis(millis)]
+  const [cached, forget] = [can(session.calls?.cached), can(session.forget)]
+  let executions = 0
+  let landed = 0
+  const job = async () => (executions++, products)
+  // No two callers have an id in common, so each miss runs the job.
+  await Promise.all(
+    ids.slice(0, callers).map(async (id) => {
+      do {
+        await forget(id)
+        await cached(id, job)
+        if ((await cached(id, job)).length === products.length) landed++
+      } while (again())
+    })
+  )
   return { executions, landed }
 }
 
@@ -223,6 +243,8 @@ const play = (work: Work, startAt: number): Promise<Report> => {
       return steady(work, startAt)
     case "read":
       return read(work)
+    case "rewrite":
+      return rewrite(work)
     case "serve":
       return serve(work)
     case "fleet":

@@ -1,4 +1,4 @@
-/** Caches in Redis. Each call asks Redis, and gets a value of its own. */
+/** Caches in Redis. Without a memory tier, each call asks Redis, and gets a value of its own. */
 import * as Effect from "effect/Effect"
 import * as ManagedRuntime from "effect/ManagedRuntime"
 import { Redis } from "ioredis"
@@ -48,7 +48,8 @@ const withEffect = (lifetimes: Lifetimes): Contender => ({
         const loop = () => whilst(Effect, again, call)
         return runtime.runPromise(Effect.forEach(indices(callers), loop, { concurrency: "unbounded", discard: true }))
       },
-      calls: { cached: (id, job) => runtime.runPromise(Dlock.fanout(id, Effect.promise(job), { ...lifetimes })) }
+      calls: { cached: (id, job) => runtime.runPromise(Dlock.fanout(id, Effect.promise(job), { ...lifetimes })) },
+      forget: (id) => runtime.runPromise(Dlock.forget(id))
     }
   }
 })
@@ -60,7 +61,7 @@ const withPromises = (lifetimes: Lifetimes): Contender => ({
     counted(Redis)
     const locks = DlockPromise.make({ url })
     const cached = (id: string, job: Reads["job"]) => locks.fanout(id, job, { ...lifetimes })
-    return { read: reads(cached), calls: { cached } }
+    return { read: reads(cached), calls: { cached }, forget: locks.forget }
   }
 })
 
@@ -73,27 +74,47 @@ interface BentoCache {
   readonly getOrSet: (
     options: { readonly key: string; readonly factory: Reads["job"]; readonly ttl: string }
   ) => Promise<Products>
+  readonly delete: (options: { readonly key: string }) => Promise<unknown>
+}
+
+interface BentoStore {
+  readonly useL1Layer: (driver: object) => BentoStore
+  readonly useL2Layer: (driver: object) => BentoStore
 }
 
 interface BentoModule {
   readonly BentoCache: new(config: { readonly default: string; readonly stores: object }) => BentoCache
-  readonly bentostore: () => { readonly useL2Layer: (driver: object) => object }
+  readonly bentostore: () => BentoStore
 }
 
 interface BentoDriverModule {
   readonly redisDriver: (config: { readonly connection: PeerRedis }) => object
 }
 
+interface BentoMemoryModule {
+  readonly memoryDriver: (config: { readonly maxItems: number }) => object
+}
+
+const openBentocache = (hasMemoryTier: boolean): Contender["open"] => async (url) => {
+  const { Redis } = await loadPeer<{ readonly Redis: PeerRedisClass }>("ioredis")
+  const { BentoCache, bentostore } = await loadPeer<BentoModule>("bentocache")
+  const { redisDriver } = await loadPeer<BentoDriverModule>("bentocache/drivers/redis")
+  const { memoryDriver } = await loadPeer<BentoMemoryModule>("bentocache/drivers/memory")
+  const store = hasMemoryTier ? bentostore().useL1Layer(memoryDriver({ maxItems: 1_000 })) : bentostore()
+  const redis = store.useL2Layer(redisDriver({ connection: new (counted(Redis))(url) }))
+  const cache = new BentoCache({ default: "redis", stores: { redis } })
+  const cached = (key: string, factory: Reads["job"]) => cache.getOrSet({ key, factory, ttl: "1h" })
+  return { read: reads(cached), calls: { cached }, forget: (key) => cache.delete({ key }) }
+}
+
 export const bentocache: Contender = {
   name: "bentocache",
   options: "1.6.1, ioredis 5; `getOrSet` with a `ttl` of an hour, on Redis only, without its memory tier",
-  open: async (url) => {
-    const { Redis } = await loadPeer<{ readonly Redis: PeerRedisClass }>("ioredis")
-    const { BentoCache, bentostore } = await loadPeer<BentoModule>("bentocache")
-    const { redisDriver } = await loadPeer<BentoDriverModule>("bentocache/drivers/redis")
-    const redis = bentostore().useL2Layer(redisDriver({ connection: new (counted(Redis))(url) }))
-    const cache = new BentoCache({ default: "redis", stores: { redis } })
-    const cached = (key: string, factory: Reads["job"]) => cache.getOrSet({ key, factory, ttl: "1h" })
-    return { read: reads(cached), calls: { cached } }
-  }
+  open: openBentocache(false)
+}
+
+export const bentocacheInMemory: Contender = {
+  name: "bentocache with its memory tier",
+  options: "the same, with 1,000 results in memory. A hit there does not ask Redis, so it can be outdated",
+  open: openBentocache(true)
 }

@@ -24,7 +24,8 @@ export const contenders = {
   oursStale: async () => (await import("./caches.js")).oursStale,
   oursKeepWithPromises: async () => (await import("./caches.js")).oursKeepWithPromises,
   oursStaleWithPromises: async () => (await import("./caches.js")).oursStaleWithPromises,
-  bentocache: async () => (await import("./caches.js")).bentocache
+  bentocache: async () => (await import("./caches.js")).bentocache,
+  bentocacheInMemory: async () => (await import("./caches.js")).bentocacheInMemory
 } satisfies Record<string, () => Promise<Contender>>
 
 export type ContenderId = keyof typeof contenders

@@ -56,7 +56,15 @@ export const hits: ReadonlyArray<Scenario> = shapes.map((one, shape) => {
   }
   return {
     title: titled(`Cache hits of ${what} on ${several(ids, "id")}: ${several(callers, "caller")}`, "local"),
-    contenders: ["plainGet", "oursKeep", "oursStale", "oursKeepWithPromises", "oursStaleWithPromises", "bentocache"],
+    contenders: [
+      "plainGet",
+      "oursKeep",
+      "oursStale",
+      "oursKeepWithPromises",
+      "oursStaleWithPromises",
+      "bentocache",
+      "bentocacheInMemory"
+    ],
     rounds: 5,
     warmUp: (group) => warmUp(group, work, warmUpMillis),
     play: (group) => read(group, work),
@@ -70,3 +78,55 @@ export const hits: ReadonlyArray<Scenario> = shapes.map((one, shape) => {
     ]
   }
 })
+
+const columnsOf = (what: string): Scenario["columns"] => [
+  { figure: "speed", title: `${what}s per second` },
+  { figure: "speed", title: "relative to bentocache", of: "bentocache" },
+  { figure: "cpuMicros", title: `client CPU per ${what} (µs)` },
+  { figure: "redisMicros", title: `Redis CPU per ${what} (µs)` }
+]
+
+const sizes = [{ kilobytes: 1, firstReads: 4_000 }, { kilobytes: 100, firstReads: 200 }]
+
+let filled = 0
+
+/** The process has filled the cache, but has not read these results. */
+const firstReads = sizes.map(({ firstReads, kilobytes }): Scenario => {
+  const play = async (group: Group) => {
+    const ids = Array.from({ length: firstReads }, () => `first:${++filled}`)
+    const work = { kind: "read", ids, payloadBytes: 1_000 * kilobytes, hasBuiltIns: false, millis: "once" } as const
+    await group.run(1, "local", { ...work, callers: batch })
+    return read(group, { ...work, callers: 64 })
+  }
+  return {
+    title: titled(`First reads of ${kilobytes} KB: 64 callers`, "local"),
+    contenders: ["oursKeep", "oursKeepWithPromises", "bentocache"],
+    ...{ rounds: 5, warmUp: play, play, columns: columnsOf("hit") }
+  }
+})
+
+const rewrites = sizes.map(({ kilobytes }): Scenario => {
+  const ids = Array.from({ length: 64 }, (_, i) => `rewritten:${kilobytes}:${i}`)
+  const run = (group: Group, millis: number) =>
+    group.run(1, "local", { kind: "rewrite", ids, callers: ids.length, payloadBytes: 1_000 * kilobytes, millis })
+  return {
+    title: titled(
+      `Results of ${kilobytes} KB that are forgotten and filled as often as they are hit: 64 callers`,
+      "local"
+    ),
+    contenders: ["oursKeep", "oursKeepWithPromises", "bentocache"],
+    rounds: 5,
+    warmUp: (group) => run(group, 1_000),
+    play: async (group) => {
+      const { cpuMicros, executions, landed, redisMicros, seconds } = await run(group, 300)
+      return {
+        figures: { speed: landed / seconds, cpuMicros: cpuMicros / landed, redisMicros: redisMicros / landed },
+        wrong: executions === landed ? [] : [`${executions} jobs ran instead of ${landed}`]
+      }
+    },
+    columns: columnsOf("turn")
+  }
+})
+
+/** What a process cannot remember. */
+export const coldHits = [...firstReads, ...rewrites]

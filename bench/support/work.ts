@@ -66,7 +66,13 @@ export interface ReadWork {
   readonly payloadBytes: number
   /** Whether each row has a date and bytes. Caches that store JSON return those as text and as a list of numbers. */
   readonly hasBuiltIns: boolean
-  /** How long the callers repeat their calls. With 0 each makes one. */
+  /** How long the callers repeat their calls. With 0 each makes one, and with "once" they read each id once. */
+  readonly millis: number | "once"
+}
+
+/** Each turn forgets an id, fills it again, and has one hit. */
+export interface RewriteWork extends Pick<ReadWork, "ids" | "callers" | "payloadBytes"> {
+  readonly kind: "rewrite"
   readonly millis: number
 }
 
@@ -76,7 +82,16 @@ export interface HoldWork {
   readonly ttlMillis: number
 }
 
-export type Work = CycleWork | ContendWork | FanoutWork | SteadyWork | ServeWork | FleetWork | ReadWork | HoldWork
+export type Work =
+  | CycleWork
+  | ContendWork
+  | FanoutWork
+  | SteadyWork
+  | ServeWork
+  | FleetWork
+  | ReadWork
+  | RewriteWork
+  | HoldWork
 
 export type Order =
   /** `url` is that of the server, or of the proxy before it. */
