@@ -84,6 +84,7 @@ export type HttpOutcome = typeof HttpOutcome.Type
 export const schema = {
   success: HttpOutcome,
   error: HttpOutcome,
+  isInternal: true,
   // SAFETY: the argument is what `success` encodes.
   keepMillis: (outcome: unknown): number => (outcome as Partial<StoredResponse>).stored?.keepMillis ?? 0
 }

@@ -26,12 +26,14 @@ export interface Options {
 /** A key that Redis tracks for this connection. A report ends that, and deletes the entry. */
 interface Entry {
   isConfirmed: boolean
+  /** Since the last script. */
+  hits: number
   /** What a script has found since, and the local time at which that was asked for. */
   cached?: { readonly run: string; readonly keepMillis: number; readonly finishedAt: number; readonly readAt: number }
 }
 
-/** A script reads each outcome this often, so that Redis's eviction does not take a popular one for idle. */
-const readMillis = 1_000
+/** Redis's eviction sees only scripts. So one reads a popular outcome each second, and any other every ten. */
+const isScriptDue = (millis: number, hits: number): boolean => millis >= (hits >= 32 ? 1_000 : 10_000)
 
 /** Redis tracks a key until it changes or expires, and no command ends that. */
 const entriesMax = 20_000
@@ -72,6 +74,7 @@ export class Tracking {
     const entry = this.entryOf(id) ?? (isPopular ? this.track(id, key) : undefined)
     if (entry === undefined) return undefined
     const readAt = this.options.now()
+    entry.hits = 0
     return (answer, serverMillis) => {
       if (answer._tag !== "Found") return void delete entry.cached
       const { ageMillis, keepMillis, run } = answer
@@ -82,7 +85,7 @@ export class Tracking {
   readonly recheck = (request: RecheckRequest): boolean => {
     const entry = this.entryOf(request.id)
     if (!entry?.isConfirmed || entry.cached?.run !== request.known.run) return false
-    if (this.options.now() - entry.cached.readAt >= readMillis) return false
+    if (isScriptDue(this.options.now() - entry.cached.readAt, ++entry.hits)) return false
     if (this.waiting[0]?.waitsForConnection !== request.waitsForConnection) this.prove()
     if (this.waiting.push(request) === 1) this.options.soon.next(this.prove)
     else if (this.waiting.length === batchMax) this.prove()
@@ -97,7 +100,7 @@ export class Tracking {
   }
 
   private readonly prove = (): void => {
-    const { options: { link, server }, waiting, waiting: [first] } = this
+    const { options: { link }, waiting, waiting: [first] } = this
     if (first === undefined) return
     this.waiting = []
     const answerAll = (answer?: BackendError) =>
@@ -106,10 +109,9 @@ export class Tracking {
       link.send({
         waitsForConnection: first.waitsForConnection,
         encode: () => ({ send: (client) => client.time() }),
-        onReply: (reply, sentAt) => {
+        onReply: (reply) => {
           const serverMillis = serverMillisOf(reply)
           if (serverMillis === undefined) return answerAll()
-          server.onReply(serverMillis, sentAt)
           // The readers of an id share one answer, so that it is decoded once.
           const answers = new Map<string, Found | undefined>()
           for (const request of waiting) {
@@ -137,7 +139,7 @@ export class Tracking {
   private track(id: string, key: string): Entry | undefined {
     if (!this.isOn) return void this.turnOn()
     if (this.entries.size >= entriesMax) return undefined
-    const entry: Entry = { isConfirmed: false }
+    const entry: Entry = { isConfirmed: false, hits: 0 }
     this.entries.set(id, entry)
     // After an error the entry stays unconfirmed, so this id is not tried again.
     this.send((client) => watch(client, key), () => entry.isConfirmed = true)
