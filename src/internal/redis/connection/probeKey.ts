@@ -4,7 +4,7 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Failures from "./failure.js"
 
-/** The key is never read or written. On a cluster, `hashTag` selects the server. */
+/** The key never outlasts a script. On a cluster, `hashTag` selects the server. */
 export const probeKeyOf = (prefix: string, hashTag = "0"): string => `${prefix}:probe:{${hashTag}}`
 
 /**

@@ -8,6 +8,7 @@ import * as Key from "../../port/key.js"
 import { detached } from "../../runtime/background.js"
 import type { Failure } from "../connection/failure.js"
 import type { Link } from "../connection/link.js"
+import { probeKeyOf } from "../connection/probeKey.js"
 import type { Client, Reports } from "../driver/driver.js"
 import type { Soon } from "../sending/outbox.js"
 import type { ScriptServer } from "../sending/scriptServer.js"
@@ -162,13 +163,14 @@ export class Tracking {
       if (key === undefined) this.entries.clear()
       else if (name?.kind === "flight") this.entries.delete(name.key)
     })
-    const test = async (client: Client) => {
-      await client.call("CLIENT", "TRACKING", "ON", "OPTIN")
-      await watch(client, probe)
-      await client.eval(touch, 1, probe)
-      await client.time()
-    }
-    this.send(test, () => this.isOn = wasReported)
+    // No script of a flight has keys in two slots, so this one may be the first that such a proxy refuses.
+    const change = (client: Client) => client.eval(touch, 2, probe, probeKeyOf(prefix, "1"))
+    // Each call takes one round trip, because the link closes a connection that needs longer than `commandTimeout` for one.
+    const test = (client: Client) => both(both(watch(client, probe), change(client)), client.time())
+    this.send(
+      (client) => client.call("CLIENT", "TRACKING", "ON", "OPTIN"),
+      () => this.send(test, () => this.isOn = wasReported)
+    )
   }
 
   /** Calls back only after a success on the present connection. */
@@ -187,6 +189,12 @@ export class Tracking {
 
 /** With `OPTIN`, Redis tracks only the keys of the command that follows `CLIENT CACHING`, so locks cost no more. */
 const watch = (client: Client, key: string): Promise<unknown> =>
-  Promise.all([client.call("CLIENT", "CACHING", "YES"), client.call("EXISTS", key)])
+  both(client.call("CLIENT", "CACHING", "YES"), client.call("EXISTS", key))
+
+/** Unlike `Promise.all`, it keeps the client's kind of promise, which the simulation settles without microtasks. */
+const both = (first: Promise<unknown>, second: Promise<unknown>): Promise<unknown> => {
+  second.catch(() => {})
+  return first.then(() => second)
+}
 
 const isRefusal = ({ reason }: Failure): boolean => reason === "Refused" || reason === "RefusedForNow"
