@@ -2,6 +2,7 @@
  * Checks the invariants of flights under any fault. Jobs report when they begin and end. Callers report their calls and
  * their outcomes. The store reports every command. Each run of a job produces a unique value.
  */
+import type { BackendError } from "../../../src/DlockError.js"
 import type { Flight } from "../../../src/internal/flight/flight.js"
 import type { LeaderLease, Leading, Stopping } from "../../../src/internal/flight/flightMachine.js"
 import type {
@@ -10,6 +11,7 @@ import type {
   FinishRequest,
   FlightAnswer,
   FlightItem,
+  Found,
   JoinAnswer,
   JoinRequest
 } from "../../../src/internal/port/flightStore.js"
@@ -390,6 +392,13 @@ export class FlightJudge {
     // The store leaves out a payload that the process has.
     const run = answer.payload === "" ? this.tokens.get(answer.run)?.run?.name : runOf(answer.payload)
     if (run !== undefined) this.cache.onServed(process, run)
+  }
+
+  /** The callers of a tracked hit are judged like any others (R89, tracked hits). */
+  onRechecked(process: Process, answer: Found | BackendError | undefined): void {
+    if (answer?._tag !== "Found") return this.world.count(answer ? "rechecks that failed" : "rechecks overtaken")
+    this.world.count("tracked hits")
+    this.cache.onServed(process, runOf(answer.payload))
   }
 
   onOutcome(token: string, payload: string, how: string): void {

@@ -14,6 +14,7 @@ export interface FlightProfile {
   readonly slow: number
   /** The probability that a caller caches outcomes, with all options that its version has. */
   readonly keeps: number
+  readonly keepMillisMin: number
   readonly keepMillisMax: number
   /** The probability that such a caller accepts stale outcomes. */
   readonly stales: number
@@ -54,6 +55,7 @@ export const profileOf = (random: Random): FlightProfile => ({
   endless: random.chance(0.4),
   slow: random.pick([0, 0.2, 0.6]),
   keeps: random.pick([0, 0.7, 1]),
+  keepMillisMin: 50,
   keepMillisMax: random.pick([150, 1_000]),
   stales: random.pick([0.5, 0.9]),
   forgets: random.pick([0, 0.1, 0.3]),
@@ -84,6 +86,12 @@ export const staleCache: Partial<FlightProfile> = {
   endless: true
 }
 
+/** A result is read many times before it is forgotten or too old, so most hits are tracked (R89, tracked hits). */
+export const popularCache: Partial<FlightProfile> = {
+  ...{ ids: 1, idleMillis: 100, endless: false, slow: 0, forgets: 0.02, limits: 0, lateFinishes: 0.1 },
+  ...{ keeps: 1, keepMillisMin: 1_000, keepMillisMax: 4_000, stales: 0.2, accepts: 0.02, sizes: [0] }
+}
+
 /** Several jobs of a process wait for one inner id, and other processes wait for them. */
 export const nestedJobs: Partial<FlightProfile> = {
   nests: 0.9,
@@ -102,8 +110,8 @@ export const blockingJobs = ({ random, scale }: World): Partial<FlightProfile> =
 })
 
 /** The `keep` of one call, or 0. */
-export const keepOf = ({ random, scale }: World, { keepMillisMax, keeps }: FlightProfile): number =>
-  random.chance(keeps) ? random.between(50, keepMillisMax * scale) : 0
+export const keepOf = ({ random, scale }: World, { keepMillisMax, keepMillisMin, keeps }: FlightProfile): number =>
+  random.chance(keeps) ? random.between(keepMillisMin, keepMillisMax * scale) : 0
 
 /** The `maxRun` that one call passes, and the limit that then applies to its job. */
 export const limitOf = (world: World, { layerMaxRunMillis, limits }: FlightProfile) => {

@@ -41,6 +41,11 @@ export const mutations: ReadonlyArray<Mutation> = [
   ...inFile("flights/readCached.lua", [
     ["every call repeats a failed refresh", "R56", "or 0) > now then", "or 0) < 0 then"]
   ]),
+  ...inRedis("flights/tracking.ts", [
+    ["a report leaves its outcome tracked", "R89", "this.entries.delete(name.key)", "this.entries.has(name.key)"],
+    ["tracked outcomes outlast their connection", "R89", "if (epoch !== this.epoch) this.close()", ""],
+    ["a tracked outcome does not age", "R89", "= serverMillis - entry.cached.finishedAt", "= 0 * serverMillis"]
+  ]),
   ...inFile("flights/lib/flight.lua", [
     [
       "a copy of a join brings a part back that has left",
