@@ -14,13 +14,15 @@ import { down, failFor, local, NotFound } from "../api/fanout/localErrors.suite.
 import { makeJob } from "../api/fanout/sharing.suite.js"
 import { redisUrl, sharedRedis } from "../support/needs.js"
 import { newKey, untilFollowers } from "../support/processes.js"
+import { redis } from "../support/redisServer.js"
+import { untilTracked } from "../support/trackedHits.js"
 import { previousIndex } from "./previous.js"
 
 const released: Pick<typeof Present, "Dlock" | "Fencing"> = await import(previousIndex().href)
 
-const both = () =>
+const both = (url = redisUrl()) =>
   Effect.gen(function*() {
-    const options = { ...sharedRedis(), prefix: randomUUID() }
+    const options = { ...sharedRedis(), url, prefix: randomUUID() }
     const open = Effect.sync(() => new Redis(options.url))
     return {
       prefix: options.prefix,
@@ -41,6 +43,21 @@ describe("the cache next to processes of the previous release", () => {
       for (const id of ["failed", "stale"]) {
         assert.strictEqual(yield* then.fanout(id, Effect.succeed("new"), { keep: "1 hour" }), "new")
         assert.strictEqual(yield* now.fanout(id, Effect.succeed("newer"), options), "new")
+      }
+    }))
+
+  it.live("R89: A `forget` by the previous release ends tracked hits, also under load", () =>
+    Effect.gen(function*() {
+      const { url } = yield* redis
+      const { now, then } = yield* both(url)
+      let version = 0
+      const read = now.fanout("id", Effect.sync(() => version), { keep: "1 hour" })
+      yield* Effect.forkScoped(Effect.replicateEffect(Effect.forever(read), 8, { concurrency: "unbounded" }))
+      while (version < 20) {
+        yield* untilTracked(url, read)
+        version++
+        yield* then.forget("id")
+        assert.strictEqual(yield* read, version)
       }
     }))
 

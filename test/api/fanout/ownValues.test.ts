@@ -131,7 +131,8 @@ it("R66: A process remembers at most 16 MiB, keeps what is in use, and drops wha
     return ids.filter((id) => known.get(id) !== undefined)
   }
   assert.deepStrictEqual(readAt(0, ids), ids.slice(0, 16))
-  assert.deepStrictEqual(readAt(1_999, ["0", "19"]), ids.slice(0, 16))
-  assert.deepStrictEqual(readAt(2_000, ["19"]), ["0", ...ids.slice(2, 16), "19"])
-  assert.deepStrictEqual(readAt(60_000, ["19"]), ["0", "19"])
+  assert.deepStrictEqual(readAt(1_900, ["0", "19"]), ids.slice(0, 16))
+  assert.deepStrictEqual(readAt(2_000, ["19"]), ["0", "19"])
+  assert.deepStrictEqual(readAt(61_800, ["19"]), ["0", "19"])
+  assert.deepStrictEqual(readAt(61_900, ["19"]), ["19"])
 })

@@ -6,6 +6,7 @@ import * as Effect from "effect/Effect"
 import * as ManagedRuntime from "effect/ManagedRuntime"
 import { Redis } from "ioredis"
 import { setTimeout as sleep } from "node:timers/promises"
+import { isDeepStrictEqual } from "node:util"
 import { Dlock } from "../../../src/index.js"
 import { startRedis } from "../../support/redisServer.js"
 import { waitFor } from "../../support/until.js"
@@ -104,8 +105,21 @@ describe("a flight", () => {
       assert.strictEqual(await finishesAlone(17_000), 5)
     }))
 
-  it("A cached or stale answer costs one command, and a thousand at once cost two", () =>
+  it("R89: A tracked hit costs a `TIME`, which up to 32 callers share", () =>
     withServices(1, async (_, url, [service]) => {
+      const hit = Dlock.fanout("id", Effect.void, { keep: "1 hour" })
+      const hits = Effect.forEach(callers, () => hit, { concurrency: "unbounded" })
+      const costsOf = async (effect: Effect.Effect<unknown, unknown, Dlock.Dlock>) =>
+        others((await watchAsked(url, () => service!.runPromise(effect))).asked)
+      // A script serves one hit a second, so an attempt can meet it.
+      await waitFor(() => costsOf(hit), undefined, (asked) => isDeepStrictEqual(asked, { time: 1 }))
+      const { time, ...rest } = await waitFor(() => costsOf(hits), undefined, (asked) => !asked["fetchCached"])
+      assert.deepStrictEqual([time, rest], [Math.ceil(callers.length / 32), {}])
+    }))
+
+  it("Without tracking, a cached or stale answer costs one command, and a thousand at once cost two", () =>
+    withServices(1, async (admin, url, [service]) => {
+      await admin.call("ACL", "SETUSER", "default", "-client")
       const commandsOf = async (effect: Effect.Effect<unknown, unknown, Dlock.Dlock>) =>
         others((await watchAsked(url, () => service!.runPromise(effect))).asked)
       const cached = Dlock.fanout("id", Effect.void, { keep: "1 hour" })

@@ -1,0 +1,89 @@
+/** The contract of `recheck`, which only the store on Redis has: it answers as `readCached` would, or not at all. */
+import { assert, describe, it } from "@effect/vitest"
+import * as Effect from "effect/Effect"
+import type { RecheckRequest } from "../../../src/internal/port/flightStore.js"
+import { redis as redisServer } from "../../support/redisServer.js"
+import { withClient } from "../../support/redisSpy.js"
+import { redis } from "../backends.js"
+import { long } from "../clients.js"
+import type { Client } from "./clients.js"
+import { world } from "./clients.js"
+
+const known = { run: "A", payload: "x" }
+
+const recheck = ({ id, store }: Client, outcome = known) =>
+  Effect.callback<Parameters<RecheckRequest["onAnswer"]>[0]>((resume) => {
+    const onAnswer: RecheckRequest["onAnswer"] = (answer) => resume(Effect.succeed(answer))
+    if (!store.recheck?.({ id, known: outcome, waitsForConnection: true, onAnswer })) onAnswer(undefined)
+  })
+
+const readPopular = ({ store }: Client, id: string) =>
+  store.readCached({
+    ...{ id, keepMillis: long, staleMillis: 0, maxAgeMillis: long, ttlMillis: long },
+    ...{ acceptsFailure: false, waitsForConnection: true, isPopular: true }
+  })
+
+const track = (client: Client) =>
+  Effect.repeat(Effect.suspend(() => Effect.andThen(readPopular(client, client.id), recheck(client))), {
+    until: (found) => found !== undefined
+  })
+
+/** `a` tracks the outcome that `b` has cached. */
+const setup = Effect.gen(function*() {
+  const { url } = yield* redisServer
+  const { a, b } = yield* world(redis(url))
+  yield* b.join("A")
+  yield* b.finish("A", "x", { keep: long })
+  yield* track(a)
+  return { a, b, url }
+})
+
+describe("recheck", () => {
+  it.live("R89: It finds what `readCached` finds, with an age between those of the reads around it", () =>
+    Effect.gen(function*() {
+      const { a } = yield* setup
+      const [before, found, after] = [yield* a.readCached(), yield* Effect.delay(recheck(a), 20), yield* a.readCached()]
+      assert(before._tag === "Found" && found?._tag === "Found" && after._tag === "Found")
+      assert.deepStrictEqual({ ...found, ageMillis: 0 }, { ...after, ageMillis: 0 })
+      assert.isAbove(found.ageMillis, before.ageMillis)
+      assert.isAtMost(found.ageMillis, after.ageMillis)
+    }))
+
+  it.live("R89: It has no answer for another run", () =>
+    Effect.gen(function*() {
+      assert.isUndefined(yield* recheck((yield* setup).a, { ...known, run: "B" }))
+    }))
+
+  const changes: Record<string, (client: Client) => Effect.Effect<unknown, unknown>> = {
+    "`forget`": ({ id, store }) => store.forget(id),
+    "a newer outcome": (client) => Effect.andThen(client.join("B"), client.finish("B", "y", { keep: long })),
+    "a success that is not cached": (client) => Effect.andThen(client.join("B"), client.finish("B", "y"))
+  }
+  for (const [name, change] of Object.entries(changes)) {
+    for (const by of ["a", "b"] as const) {
+      it.live(`R89: It has no answer after ${name} by ${by === "a" ? "the same" : "another"} process`, () =>
+        Effect.gen(function*() {
+          const clients = yield* setup
+          yield* change(clients[by])
+          assert.isUndefined(yield* recheck(clients.a))
+          yield* readPopular(clients.a, clients.a.id)
+          assert.isUndefined(yield* recheck(clients.a))
+        }))
+    }
+  }
+
+  it.live("R89: Redis tracks at most 20,000 keys for a store, and a report makes room", () =>
+    Effect.gen(function*() {
+      const { a, url } = yield* setup
+      const tracked = Effect.promise(() =>
+        withClient(url, async (client) => Number(/tracking_total_keys:(\d+)/.exec(await client.info())?.[1]))
+      )
+      const ids = Array.from({ length: 20_100 }, (_, i) => `${i}`)
+      yield* Effect.forEach(ids, (id) => readPopular(a, id), { concurrency: 200, discard: true })
+      assert.strictEqual(yield* tracked, 20_000)
+      yield* a.store.forget(a.id)
+      assert.strictEqual(yield* tracked, 19_999)
+      yield* readPopular(a, "another")
+      assert.strictEqual(yield* tracked, 20_000)
+    }), 60_000)
+})
