@@ -252,7 +252,7 @@ describe("a tracked hit", () => {
       const idleSeconds = async (key: string) => Number(await admin.object("IDLETIME", key))
       yield* Effect.promise(() => admin.set("unread", ""))
       const isLongEnough = Effect.promise(async () => await idleSeconds("unread") >= 4)
-      yield* Effect.repeat(Effect.andThen(Effect.delay(read("new"), 20), isLongEnough), { until: Boolean })
+      yield* Effect.repeat(Effect.andThen(Effect.delay(read("new"), 5), isLongEnough), { until: Boolean })
       for (const key of [state, outcomes]) assert.isAtMost(yield* Effect.promise(() => idleSeconds(key)), 2, key)
     }))
 })
