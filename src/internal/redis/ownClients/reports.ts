@@ -15,14 +15,21 @@ const keyAt = (chunk: Buffer, at: number): string | undefined => {
   return end <= chunk.length ? chunk.toString("utf8", at + head.length, end) : undefined
 }
 
-/** A report that is cut in two counts as one about all keys. So may a reply that looks like one, which only costs reads. */
-export const findReports = (chunk: Buffer, onReport: OnReport): void => {
-  for (let at = chunk.indexOf(start); at >= 0; at = chunk.indexOf(start, at + start.length)) {
-    onReport(keyAt(chunk, at + start.length))
-  }
-  for (let at = Math.max(0, chunk.length - start.length + 1); at < chunk.length; at++) {
-    if (chunk[at] === start[0] && start.compare(chunk, at, chunk.length, 0, chunk.length - at) === 0) {
-      onReport(undefined)
+/**
+ * Returns a reader of the chunks of one socket. A report whose key is cut off counts as one about all keys. So may a reply
+ * that looks like a report, which only costs reads.
+ */
+export const findReports = (onReport: OnReport): (chunk: Buffer) => void => {
+  /** The end of the last chunk, if it can begin a report. */
+  let rest: Buffer | undefined
+  return (next) => {
+    const chunk = rest === undefined ? next : Buffer.concat([rest, next])
+    for (let at = chunk.indexOf(start); at >= 0; at = chunk.indexOf(start, at + start.length)) {
+      onReport(keyAt(chunk, at + start.length))
+    }
+    rest = undefined
+    for (let at = Math.max(0, chunk.length - start.length + 1); at < chunk.length; at++) {
+      if (chunk[at] === start[0]) rest = Buffer.from(chunk.subarray(at))
     }
   }
 }
@@ -35,8 +42,8 @@ export const reportsOf = (client: Client): Reports => (onReport) => {
   const listeners = listenersBySocket.get(stream) ?? new Set<OnReport>()
   if (!listenersBySocket.has(stream)) {
     listenersBySocket.set(stream, listeners)
-    const tell: OnReport = (key) => listeners.forEach((listener) => listener(key))
-    stream.on("data", (chunk: unknown) => Buffer.isBuffer(chunk) && findReports(chunk, tell))
+    const read = findReports((key) => listeners.forEach((listener) => listener(key)))
+    stream.on("data", (chunk: unknown) => Buffer.isBuffer(chunk) && read(chunk))
   }
   listeners.add(onReport)
   return () => void listeners.delete(onReport)

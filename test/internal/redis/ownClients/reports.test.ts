@@ -6,7 +6,7 @@ const report = (key: string) => push(`*1\r\n$${Buffer.byteLength(key)}\r\n${key}
 
 const found = (...chunks: ReadonlyArray<Buffer>) => {
   const keys: Array<string | undefined> = []
-  for (const chunk of chunks) findReports(chunk, (key) => keys.push(key))
+  chunks.forEach(findReports((key) => keys.push(key)))
   return keys
 }
 
@@ -16,6 +16,9 @@ describe("findReports", () => {
     const bytes = `+OK\r\n${report("é\r\n🔑")}:1\r\n${report("b")}${push("_\r\n")}${several}$3\r\na>2\r\n+OK\r\n`
     assert.deepStrictEqual(found(Buffer.from(bytes)), ["é\r\n🔑", "b", undefined, undefined])
   })
+
+  it("R89: A reply that is cut after a `>`, as HTML can be, is no report", () =>
+    assert.isEmpty(found(Buffer.from("$7\r\n<p>"), Buffer.from("</p>\r\n"))))
 
   it("R89: It finds a report once, and never with a wrong key, wherever two cuts fall", () => {
     const key = "dlock:flight:{é🔑}:state"
