@@ -57,6 +57,8 @@ export class Tracking {
   private stopListening = () => {}
   /** The requests for the next proof, which either wait for a connection or do not. */
   private waiting: Array<RecheckRequest> = []
+  /** Whether a proof was sent since the last answer. The requests of an HTTP server arrive one by one within a turn. */
+  private isProving = false
 
   constructor(private readonly options: Options) {}
 
@@ -88,7 +90,7 @@ export class Tracking {
     if (!entry?.isConfirmed || entry.cached?.run !== request.known.run) return false
     if (isScriptDue(this.options.now() - entry.cached.readAt, ++entry.hits)) return false
     if (this.waiting[0]?.waitsForConnection !== request.waitsForConnection) this.prove()
-    if (this.waiting.push(request) === 1) this.options.soon.next(this.prove)
+    if (this.waiting.push(request) === 1) this.options.soon[this.isProving ? "afterTurn" : "next"](this.prove)
     else if (this.waiting.length === batchMax) this.prove()
     return true
   }
@@ -101,21 +103,25 @@ export class Tracking {
   }
 
   private readonly prove = (): void => {
-    const { options: { link }, waiting, waiting: [first] } = this
-    if (first === undefined) return
+    const { options: { link }, waiting } = this
+    const waitsForConnection = waiting[0]?.waitsForConnection
+    if (waitsForConnection === undefined) return
     this.waiting = []
+    this.isProving = true
     const answerAll = (answer?: BackendError) =>
       this.options.soon.next(() => waiting.forEach(({ onAnswer }) => onAnswer(answer)))
     detached(() =>
       link.send({
-        waitsForConnection: first.waitsForConnection,
+        waitsForConnection,
         encode: () => ({ send: (client) => client.time() }),
         onReply: (reply) => {
+          this.isProving = false
           const serverMillis = serverMillisOf(reply)
           if (serverMillis === undefined) return answerAll()
           // The readers of an id share one answer, so that it is decoded once.
           const answers = new Map<string, Found | undefined>()
-          for (const request of waiting) {
+          // The garbage collector finds an ended call late, and would move its callers to the old generation.
+          for (const request of waiting.splice(0)) {
             const { run } = request.known
             if (!answers.has(run)) answers.set(run, this.foundAt(serverMillis, request))
             request.onAnswer(answers.get(run))
