@@ -157,3 +157,18 @@ describe("a job with `keep` that is uninterruptible when its layer closes", () =
       }))
   }
 })
+
+test("R78: A closing layer stops a job before its inner call fails, so the job begins no fallback", (start) =>
+  Effect.gen(function*() {
+    const layer = yield* Scope.make()
+    const { dlock } = yield* Scope.provide(start(), layer)
+    let fallbacks = 0
+    const inner = dlock.fanout("inner", slow)
+    // The older flight closes first.
+    yield* Effect.forkScoped(inner)
+    yield* Effect.sleep(10)
+    yield* Effect.forkScoped(dlock.fanout("outer", Effect.catch(inner, () => Effect.sync(() => void fallbacks++))))
+    yield* Effect.sleep(10)
+    yield* Scope.close(layer, Exit.void)
+    assert.strictEqual(fallbacks, 0)
+  }))

@@ -34,7 +34,7 @@ interface Entry {
 }
 
 /** Redis's eviction sees only scripts. So one reads a popular outcome each second, and any other every ten. */
-const isScriptDue = (millis: number, hits: number): boolean => millis >= (hits >= 32 ? 1_000 : 10_000)
+const isScriptDue = (millis: number, hits: number): boolean => millis >= (hits >= 200 ? 1_000 : 10_000)
 
 /** Redis tracks a key until it changes or expires, and no command ends that. */
 const entriesMax = 20_000
