@@ -196,7 +196,9 @@ export const replay = (request: ServerRequest, outcome: Outcome.HttpOutcome): Op
     : Option.none()
 
 const toResult = (outcome: Outcome.StoredResponse): HandlerResult => {
-  const { body, headers: pairs, redaction, served = false, status, statusText } = outcome
+  const { headers: pairs, redaction, served = false, status, statusText } = outcome
+  // Other requests have the same outcome, and an outer middleware can change the bytes of its response.
+  const body = outcome.body && new Uint8Array(outcome.body)
   const headers = Object.fromEntries(pairs)
   const contentType = headers["content-type"]
   const options = { status, statusText, headers }

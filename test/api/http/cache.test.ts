@@ -353,3 +353,17 @@ for (const world of worlds) {
     })
   }
 }
+
+it.live("A middleware that changes the bytes of a cached response does not change those of the next", () =>
+  Effect.gen(function*() {
+    const cached = HttpFanout.middleware({ keep: "1 minute" })(
+      Effect.succeed(HttpServerResponse.text("1", { headers: { "cache-control": "public, max-age=60" } }))
+    )
+    const request = HttpServerRequest.fromWeb(new Request("http://127.0.0.1/"))
+    const changed = Effect.map(
+      Effect.provideService(cached, HttpServerRequest.HttpServerRequest, request),
+      ({ body }) => body._tag === "Uint8Array" ? body.body[0]!++ : undefined
+    )
+    const firstBytes = yield* Effect.replicateEffect(Effect.scoped(changed), 8)
+    assert.deepStrictEqual(new Set(firstBytes), new Set(["1".charCodeAt(0)]))
+  }).pipe(Effect.provide(Dlock.layerMemory)))

@@ -66,6 +66,16 @@ describe("a tracked hit", () => {
       assert.isAtMost((yield* times) - before, 20)
     }))
 
+  test("G92, R89: It works with a `keyPrefix`", () =>
+    Effect.gen(function*() {
+      const { url } = yield* redis
+      const prefixed = serve(`${url}?keyPrefix=app:`, patient)
+      const [{ dlock }, { dlock: other }] = [yield* prefixed, yield* prefixed]
+      yield* untilTracked(url, readOf(dlock)("old"))
+      yield* other.forget("id")
+      assert.strictEqual(yield* readOf(dlock)("new"), "new")
+    }))
+
   test("G92, R89: A call after `forget` waits for the report that is still in transit", () =>
     Effect.gen(function*() {
       const { near, proxy, read } = yield* setup()

@@ -42,7 +42,8 @@ export const reportsOf = (client: Client): Reports => (onReport) => {
   const listeners = listenersBySocket.get(stream) ?? new Set<OnReport>()
   if (!listenersBySocket.has(stream)) {
     listenersBySocket.set(stream, listeners)
-    const read = findReports((key) => listeners.forEach((listener) => listener(key)))
+    const { keyPrefix = "" } = client.options
+    const read = findReports((key) => listeners.forEach((listener) => listener(key?.slice(keyPrefix.length))))
     stream.on("data", (chunk: unknown) => Buffer.isBuffer(chunk) && read(chunk))
   }
   listeners.add(onReport)

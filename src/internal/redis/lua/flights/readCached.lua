@@ -50,7 +50,8 @@ return function(flight, keepMillis, staleMillis, acceptsFailure, maxAgeMillis, k
   local isUsable, keep = isFresh(cache, keepMillis, acceptsFailure), math.min(keepMillis, cache.keep)
   -- `HLEN` keeps the payload from looking idle to Redis's eviction.
   local payload = (isUsable or not cache.isFailure) and
-    (flight.cached == knownRun and call("HLEN", flight.outcomes) > 0 and "" or call("HGET", flight.outcomes, flight.cached))
+    (flight.cached == knownRun and call("HLEN", flight.outcomes) > 0 and "" or
+      call("HGET", flight.outcomes, flight.cached))
   if not payload then return "Gone" end
   local isStale = not isUsable and staleMillis > 0 and cache.age <= keep + staleMillis
   ---@rare
