@@ -11,7 +11,7 @@ import { toJson } from "../shared/json.js"
 import { printWhereLooked } from "../shared/place.js"
 import { connected, dlock } from "../shared/settings.js"
 import type { Inspection } from "../shared/view.js"
-import { count, delayOf, formatDuration, holdersOf, isExpired, waitingIn } from "../shared/view.js"
+import { count, delayOf, formatDuration, holdersOf, isExpired, showMetadata, waitingIn } from "../shared/view.js"
 import { showCron } from "./cron.js"
 
 const cacheOf = (inspection: Inspection) => inspection.kind === "flight" ? inspection.cached : undefined
@@ -40,7 +40,7 @@ const describeHolder = (holder: ReturnType<typeof holdersOf>[number]): string =>
       : `${formatDuration(remaining)} left`,
     ...fencingToken === undefined ? [] : [`fencing token ${fencingToken}`],
     ...isKept ? ["finished, key reserved"] : [],
-    ...metadata === "" ? [] : [escaped(metadata)]
+    ...metadata === "" ? [] : [showMetadata(metadata)]
   ].join(", ")
 }
 

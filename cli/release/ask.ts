@@ -2,9 +2,8 @@
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Dlock from "../../src/Dlock.js"
-import { escaped } from "../../src/internal/util/listed.js"
 import type { Holder, Kind } from "../../src/Operations.js"
-import { count, formatDuration, isExpired, quote } from "../shared/view.js"
+import { count, formatDuration, isExpired, quote, showMetadata } from "../shared/view.js"
 
 /** The holders that the command is about. */
 export interface Target {
@@ -58,7 +57,7 @@ const followUpOf = (holder: Holder): string => {
   const end = isExpired(holder)
     ? `lease expired, lockDelay ends in ${delay}`
     : `${formatDuration(remaining)} left${Duration.isZero(lockDelay) ? "" : `, plus a lockDelay of ${delay}`}`
-  return `  ${metadata === "" ? "" : `${escaped(metadata)}, `}${end}: --force --token ${fencingToken}`
+  return `  ${metadata === "" ? "" : `${showMetadata(metadata)}, `}${end}: --force --token ${fencingToken}`
 }
 
 const adviceOn = ({ fencingToken }: Target, holders: ReadonlyArray<Holder>): ReadonlyArray<string> => {

@@ -3,10 +3,9 @@ import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Dlock from "../../src/Dlock.js"
 import { encodePrefix, redisName } from "../../src/internal/port/key.js"
-import { escaped } from "../../src/internal/util/listed.js"
 import * as RedisLayer from "../../src/RedisLayer.js"
 import { dlock } from "../shared/settings.js"
-import { formatDuration, quote } from "../shared/view.js"
+import { formatDuration, quote, showMetadata } from "../shared/view.js"
 
 /** It is safer to wait for a shorter lease than to delete its record. */
 const longLease = Duration.minutes(1)
@@ -18,7 +17,7 @@ export const describeSharedJob = (id: string) =>
     if (leader === undefined) {
       return cached && `${quote(id)} is the cached result of a shared job. To delete it, use dlock forget.`
     }
-    const by = leader.metadata === "" ? "" : ` (${escaped(leader.metadata)})`
+    const by = leader.metadata === "" ? "" : ` (${showMetadata(leader.metadata)})`
     const advice = `${quote(id)} is a running shared job, which cannot be released. To end it, stop its process${by}.`
     const ifDead = `If that has died, the id is free in ${formatDuration(leader.remaining)}.`
     return Duration.isLessThan(leader.remaining, longLease)

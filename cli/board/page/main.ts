@@ -3,7 +3,7 @@ import type { Answer, KeyState } from "../messages.js"
 import { ask } from "./board.js"
 import { confirmRelease } from "./dialog.js"
 import { byId, setText } from "./dom.js"
-import { isHeld, lastEnd, Row } from "./row.js"
+import { isFree, isHeld, lastEnd, Row } from "./row.js"
 
 const filter = byId("filter", HTMLInputElement)
 const sort = byId("sort", HTMLSelectElement)
@@ -11,6 +11,7 @@ const body = byId("rows", HTMLTableSectionElement)
 const footer = byId("footer", HTMLElement)
 const summary = byId("summary", HTMLElement)
 const problem = byId("problem", HTMLElement)
+const wrongToken = byId("wrong-token", HTMLElement)
 
 /** More rows would make the browser slow. */
 const maxRows = 1000
@@ -21,45 +22,55 @@ const pauseMillis = 200
 const staleMillis = 3000
 
 const rows = new Map<string, Row>()
-const origin = Date.now()
+/** The `id` of each row whose key the board has forgotten. It stays while the operator aims at a row. */
+const forgotten = new Set<string>()
 let latest = { readAt: 0, ifEmpty: "", receivedAt: performance.now() }
 
 const heldSince = ({ holdings }: KeyState): number => holdings.find(isHeld)?.from ?? Infinity
 
 const lostAt = (state: KeyState): number => lastEnd(state, "lost")?.until ?? 0
 
+/** Keys in use come first, and then those that a holder has lost. */
+const byUse = (one: KeyState, other: KeyState): number =>
+  Number(isFree(one)) - Number(isFree(other)) || (isFree(one) ? lostAt(other) - lostAt(one) : 0)
+
 const orders: Readonly<Record<string, (one: KeyState, other: KeyState) => number>> = {
-  waiting: (one, other) => other.waiting - one.waiting,
-  held: (one, other) => heldSince(one) - heldSince(other),
-  lost: (one, other) => lostAt(other) - lostAt(one)
+  waiting: (one, other) => other.waiting - one.waiting || byUse(one, other),
+  held: (one, other) => heldSince(one) - heldSince(other) || byUse(one, other),
+  lost: (one, other) => lostAt(other) - lostAt(one) || byUse(one, other)
 }
 
 const compare = (one: string, other: string): number => Number(one > other) - Number(one < other)
 
 const chosenRows = (): ReadonlyArray<Row> => {
   const query = filter.value.trim().toLowerCase()
-  return [...rows.values()].filter((row) => query === "" || row.textAt(latest.readAt).toLowerCase().includes(query))
+  return [...rows.values()].filter((row) => query === "" || row.text.toLowerCase().includes(query))
     .sort(({ state: one }, { state: other }) =>
       orders[sort.value]?.(one, other) || compare(one.key, other.key) || compare(one.kind, other.kind)
     )
 }
 
-/** Moves as few rows as possible, so that the focus and the selection stay. */
+/** Moves few rows, so that a selection stays. A move would take the focus, so the others move around its row. */
 const placeInOrder = (shown: ReadonlyArray<Row>): void => {
   let next = body.firstElementChild
+  const removeUntil = (end: Element | null) => {
+    while (next !== null && next !== end) {
+      const rest = next
+      next = next.nextElementSibling
+      rest.remove()
+    }
+  }
   for (const { element } of shown) {
+    if (element.contains(document.activeElement)) removeUntil(element)
     if (element === next) next = next.nextElementSibling
     else body.insertBefore(element, next)
   }
-  while (next !== null) {
-    const rest = next
-    next = next.nextElementSibling
-    rest.remove()
-  }
+  removeUntil(null)
 }
 
 /** No row moves while the operator aims at one. */
 const arrange = (isAiming = false): void => {
+  for (const id of forgotten) if (!isAiming || !rows.get(id)?.element.isConnected) remove(id)
   const chosen = chosenRows()
   const shown = chosen.slice(0, maxRows)
   if (!isAiming) placeInOrder(shown)
@@ -92,30 +103,36 @@ const tick = (): void => {
 }
 
 const show = (state: KeyState): void => {
+  forgotten.delete(state.id)
   const known = rows.get(state.id)
   if (known !== undefined) return known.show(state)
-  const row = new Row(state, origin, confirmRelease)
+  const row = new Row(state, latest.readAt, confirmRelease)
   rows.set(state.id, row)
-  row.tick(latest.readAt)
   observer.observe(row.element)
+}
+
+const forget = (id: string): void => {
+  const row = rows.get(id)
+  row?.show({ ...row.state, usage: undefined, notes: "", occupants: [], waiting: 0, holdings: [], queues: [] })
+  forgotten.add(id)
 }
 
 const remove = (id: string): void => {
   const element = rows.get(id)?.element
   rows.delete(id)
+  forgotten.delete(id)
   if (element === undefined) return
   observer.unobserve(element)
   visible.delete(element)
-  // It keeps its place while the operator aims at another row.
-  element.style.visibility = "hidden"
 }
 
 const apply = ({ gone, ifEmpty, mayRelease, readAt, states }: Answer): void => {
   document.body.classList.toggle("releases", mayRelease)
+  wrongToken.hidden = mayRelease || location.hash === ""
   if (readAt === latest.readAt) return
   latest = { readAt, ifEmpty, receivedAt: performance.now() }
   const sent = new Set(states.map(({ id }) => id))
-  for (const id of gone ?? [...rows.keys()].filter((id) => !sent.has(id))) remove(id)
+  for (const id of gone ?? [...rows.keys()].filter((id) => !sent.has(id))) forget(id)
   states.forEach(show)
   summarize()
   arrange(body.matches(":hover"))
@@ -144,4 +161,5 @@ const refresh = async (): Promise<void> => {
 
 filter.addEventListener("input", () => arrange())
 sort.addEventListener("change", () => arrange())
+body.addEventListener("mouseleave", () => arrange())
 void refresh()

@@ -9,18 +9,45 @@ const formatMillis = (millis: number): string => {
   const seconds = Math.max(0, millis) / 1000
   if (seconds < 9.95) return `${seconds.toFixed(1)} s`
   if (seconds < 120) return `${Math.round(seconds)} s`
-  return seconds < 7200 ? `${Math.round(seconds / 60)} min` : `${Math.round(seconds / 3600)} h`
+  const minutes = Math.round(seconds / 60)
+  return minutes < 120 ? `${minutes} min` : `${Math.floor(minutes / 60)} h ${minutes % 60} min`
 }
 
+/** In percent of the timeline. What is beyond an edge stays just outside, because browsers limit lengths. */
+const positionOf = (time: number, now: number): number =>
+  Math.min(110, Math.max(-10, 100 * (1 - (now - time) / windowMillis)))
+
 export const isHeld = ({ end }: Holding): boolean => end === undefined
+
+export const isFree = ({ holdings, notes, waiting }: KeyState): boolean =>
+  !holdings.some(isHeld) && notes === "" && waiting === 0
 
 export const lastEnd = ({ holdings }: KeyState, ...ways: ReadonlyArray<string>): Holding | undefined =>
   holdings.findLast(({ end }) => end !== undefined && ways.includes(end.how))
 
-const describeEnd = ({ end, name, until = 0 }: Holding, now: number): string =>
+const describeEnd = ({ end, until = 0 }: Holding, now: number): string =>
   end?.how === "lost"
-    ? `lost ${formatMillis(now - until)} ago by ${name}`
-    : `end unknown, last seen ${formatMillis(now - until)} ago: ${name}`
+    ? `lost ${formatMillis(now - until)} ago by `
+    : `end unknown, last seen ${formatMillis(now - until)} ago: `
+
+/** Only their age tells the holders in one process apart. */
+const withAges = (state: KeyState, now: number): KeyState => ({
+  ...state,
+  occupants: state.occupants.map((one) => {
+    const held = state.holdings.find((holding) => isHeld(holding) && holding.fencingToken === one.fencingToken)
+    return held === undefined ? one : { ...one, label: `${one.label}, held for ${formatMillis(now - held.from)}` }
+  })
+})
+
+/** The times in the page's own texts and in the notes of `dlock ls`. */
+const timers = /( [\d.]+ ?(ms|s|min|m|h|d)\b)+/g
+
+/** Names of processes differ at their end, so a narrow column cuts their beginning. */
+const cutAtStart = (name: HTMLElement): HTMLElement => {
+  const box = element("div", "name")
+  box.append(Object.assign(name, { dir: "ltr" }))
+  return box
+}
 
 /** A narrow column cuts its text. */
 const setLine = (line: HTMLElement, text: string, title = text): void => {
@@ -33,24 +60,31 @@ export class Row {
   private readonly key = element("div", "key")
   private readonly kind = element("span")
   private readonly button = element("button")
-  private readonly holder = element("div")
+  private readonly holder = element("span")
   private readonly notes = element("small", "waits")
   private readonly heldFor = element("div")
   private readonly waiting = element("div")
   private readonly queuedFor = element("small")
-  private readonly strip = element("div", "strip")
-  private readonly end = element("small", "lost")
+  private readonly timeline = element("div", "timeline")
+  private readonly end = element("span")
+  private readonly endedBy = element("span")
+  private bars: ReadonlyArray<{ readonly bar: HTMLElement; readonly span: Span }> = []
 
-  /** All strips start at `origin`. */
-  constructor(public state: KeyState, private readonly origin: number, release: (state: KeyState) => void) {
-    const [belowKey, timeline] = [element("small"), element("div", "timeline")]
+  /** `now` is the time of the reading that the row shows. */
+  constructor(public state: KeyState, private now: number, release: (state: KeyState) => void) {
+    const [belowKey, belowTimeline] = [element("small"), element("small", "lost")]
     setText(this.key, state.keyText)
     setText(this.button, "Release…")
-    this.button.addEventListener("click", () => release(this.state))
+    this.button.addEventListener("click", () => release(withAges(this.state, this.now)))
     belowKey.append(this.button, this.kind)
-    timeline.append(this.strip)
-    const holder = [this.holder, this.notes]
-    const cells = [[this.key, belowKey], holder, [this.heldFor], [this.waiting, this.queuedFor], [timeline, this.end]]
+    belowTimeline.append(this.end, cutAtStart(this.endedBy))
+    const cells = [
+      [this.key, belowKey],
+      [cutAtStart(this.holder), this.notes],
+      [this.heldFor],
+      [this.waiting, this.queuedFor],
+      [this.timeline, belowTimeline]
+    ]
     for (const content of cells) this.element.insertCell().append(...content)
     this.show(state)
   }
@@ -59,45 +93,49 @@ export class Row {
     this.state = state
     const { holdings, kind, notes, occupants, queues, usage, waiting } = state
     const [first, ...others] = holdings.filter(isHeld)
-    const isFree = first === undefined && notes === "" && waiting === 0
-    this.element.classList.toggle("free", isFree)
+    this.element.classList.toggle("free", isFree(state))
     this.button.disabled = occupants.length === 0
     setText(this.kind, [kind === "readWriteLock" ? "read-write lock" : kind, ...usage ? [usage] : []].join(", "))
     const more = others.length > 0 ? ` and ${others.length} more` : ""
-    const holder = first === undefined ? isFree ? "free" : "nobody" : first.name + more
+    const holder = first === undefined ? isFree(state) ? "free" : "nobody" : first.name + more
     setLine(this.holder, holder, occupants.map(({ label }) => label).join("\n"))
     setLine(this.notes, notes)
     setText(this.waiting, waiting === 0 ? "–" : String(waiting))
     this.waiting.classList.toggle("waits", waiting > 0)
-    this.strip.replaceChildren(
-      ...holdings.map((holding) => this.bar(`bar ${holding.end?.how ?? ""}`, holding, holding.name)),
-      ...queues.map((queue) => this.bar("queue", queue))
-    )
+    this.bars = [
+      ...holdings.map((span) => ({
+        span,
+        bar: Object.assign(element("div", `bar ${span.end?.how ?? ""}`), { title: span.name })
+      })),
+      ...queues.map((span) => ({ span, bar: element("div", "queue") }))
+    ]
+    this.timeline.replaceChildren(...this.bars.map(({ bar }) => bar))
+    this.tick(this.now)
   }
 
-  /** Moves the strip, so that its right edge shows the time of the latest reading. */
+  /** Moves the bars, so that the timeline's right edge shows the time of the latest reading. */
   tick(now: number): void {
-    this.strip.style.transform = `translateX(${100 * (1 - (now - this.origin) / windowMillis)}%)`
+    this.now = now
+    for (const { bar, span: { from, until = Infinity } } of this.bars) {
+      bar.style.left = `${positionOf(from, now)}%`
+      bar.style.width = `${positionOf(until, now) - positionOf(from, now)}%`
+    }
     const { holdings, queues, waiting } = this.state
     const [first, queue, ended] = [holdings.find(isHeld), queues.at(-1), lastEnd(this.state, "lost", "unknown")]
     setText(this.heldFor, first === undefined ? "–" : formatMillis(now - first.from))
     setLine(this.queuedFor, waiting > 0 && queue ? `queue seen for ${formatMillis(now - queue.from)}` : "")
     setLine(this.end, ended === undefined ? "" : describeEnd(ended, now))
+    setLine(this.endedBy, ended?.name ?? "")
   }
 
-  /** All that the row shows, for the filter. */
-  textAt(now: number): string {
-    this.tick(now)
-    const { end, heldFor, holder, key, kind, notes, queuedFor, waiting } = this
-    const lines = [key, kind, holder, notes, heldFor, waiting, queuedFor, end].map(({ textContent }) => textContent)
-    return [...lines, ...this.state.holdings.filter(isHeld).map(({ name }) => name), this.state.key].join("\n")
-  }
-
-  /** What still lasts ends beyond the right edge. */
-  private bar(className: string, { from, until = from + 1000 * windowMillis }: Span, title = ""): HTMLElement {
-    const bar = Object.assign(element("div", className), { title })
-    bar.style.left = `${100 * (from - this.origin) / windowMillis}%`
-    bar.style.width = `${100 * (until - from) / windowMillis}%`
-    return bar
+  /** All that the row shows, for the filter. Without its timers, or rows would come and go as those run. */
+  get text(): string {
+    const { end, endedBy, holder, key, kind, notes, queuedFor, state, waiting } = this
+    return [
+      ...[key, kind, holder, waiting, endedBy].map(({ textContent }) => textContent),
+      ...[notes, queuedFor, end].map(({ textContent }) => textContent.replace(timers, "")),
+      ...state.holdings.filter(isHeld).map(({ name }) => name),
+      state.key
+    ].join("\n")
   }
 }

@@ -7,7 +7,7 @@ import * as Exit from "effect/Exit"
 import * as Scope from "effect/Scope"
 import { Redis } from "ioredis"
 import * as http from "node:http"
-import type { Page } from "playwright-core"
+import type { Locator, Page } from "playwright-core"
 import { onTestFinished } from "vitest"
 import { freePort, startRedis } from "../../support/redisServer.js"
 import { waitFor } from "../../support/until.js"
@@ -119,7 +119,7 @@ describe("a release on the board", () => {
     const { holder, page } = await boardWith("stuck", "first")
     job("stuck", "next")
     await openDialog(page, "stuck")
-    await page.getByRole("radio", { name: /^first, fencing token \d+$/, checked: true }).waitFor()
+    await page.getByRole("radio", { name: /^first, fencing token \d+, held for [\d.]+ s$/, checked: true }).waitFor()
     await page.getByRole("button", { name: "Ask to stop" }).dblclick()
     await says(page, "Asked 1 holder to stop.")
     await Promise.all([holder.ended, shows(page, "stuck", "next")])
@@ -343,5 +343,164 @@ describe("what the board shows", () => {
     await page.getByText("No key matches the filter.").waitFor()
     const empty = await open((await startBoard("--prefix", "wrong")).url)
     await empty.getByText(/^Found nothing .*"wrong".* has locks under "dlock"/).waitFor()
+  })
+})
+
+describe("what the board must not hide", () => {
+  const pod = "checkout-worker-production-europe-west-7d9f8b6c5d-x2k4p pid 1"
+
+  /** A page whose holders have begun that much earlier. It gets no further reading. */
+  const agedBoard = async (key: string, minutes: number) => {
+    const { page, url } = await boardWith(key, "holder")
+    const reading = await (await fetch(new URL("/changes", url))).text()
+    const { readAt }: { readAt: number } = JSON.parse(reading)
+    const body = reading.replaceAll(/"from":[\d.]+/g, `"from":${readAt - minutes * 60_000}`)
+    await page.route(/changes/, (route) => route.fulfill({ body }))
+    await page.reload()
+    await shows(page, key, "holder")
+    return page
+  }
+
+  /** Whether these characters of an element's text are in the window, and no box cuts them off. */
+  const isLegible = (locator: Locator, part: string) =>
+    locator.evaluate((element, part) => {
+      const [range, text] = [element.ownerDocument.createRange(), element.firstChild!]
+      const start = text.textContent!.indexOf(part)
+      range.setStart(text, start)
+      range.setEnd(text, start + part.length)
+      const { bottom, left, right, top } = range.getBoundingClientRect()
+      return [left + 1, right - 1].every((x) => element.ownerDocument.elementFromPoint(x, (top + bottom) / 2) === element)
+    }, part)
+
+  it("While the pointer rests on a row, it says that it is paused, and leaves no blank line", async () => {
+    await locks.runPromise(Dlock.singleton("rest/a", Effect.void, { hold: "1 hour" }))
+    const { page } = await boardWith("rest/", "holder")
+    const paused = page.getByText("Sorting is paused")
+    assert.isFalse(await paused.isVisible())
+    await rowOf(page, "holder").hover()
+    await locks.runPromise(Dlock.forceRelease("rest/a"))
+    for (const name of ["new", "waiter"]) job("rest/b", name)
+    await Promise.all([shows(page, "rest/a", "free"), shows(page, "rest/b", "queue seen"), paused.waitFor()])
+    const back = job("rest/a", "back")
+    await shows(page, "rest/a", "back")
+    assert.deepStrictEqual(await keysOf(page), ["rest/", "rest/a", "rest/b"])
+    await back.stop().then(() => page.mouse.move(0, 0))
+    await waitFor(async () => (await keysOf(page)).join() === "rest/b,rest/,rest/a")
+    assert.isFalse(await paused.isVisible())
+  })
+
+  it("Held keys come before lost ones, and those before free ones", async () => {
+    const freed = job("use/a", "holder")
+    job("use/c", "holder")
+    const page = await open((await startBoard("use/")).url)
+    await shows(page, "use/a", "holder").then(freed.stop)
+    run(Effect.andThen(Dlock.lock("use/b", { ttl: "3 seconds", renew: false }), Effect.never))
+    await Promise.all([shows(page, "use/a", "free"), shows(page, "use/b", /^lost/).then(() => shows(page, "use/b", "free"))])
+    assert.deepStrictEqual(await keysOf(page), ["use/c", "use/b", "use/a"])
+  })
+
+  it("A lock that has been held for 20 hours has a full bar", async () => {
+    const page = await agedBoard("leader", 20 * 60)
+    const [bar, line] = [(await page.locator(".bar").boundingBox())!, (await page.locator(".timeline").boundingBox())!]
+    assert.isAtMost(bar.x, line.x)
+    assert.isAtLeast(bar.x + bar.width, line.x + line.width)
+  })
+
+  it.each([[100, "100 min"], [151, "2 h 31 min"]])("A time of %i minutes is whole in each window", async (age, text) => {
+    const page = await agedBoard(`aged/${age}`, age)
+    assert.strictEqual(await page.getByRole("cell").nth(2).textContent(), text)
+    for (const width of [400, 760, 970]) {
+      await page.setViewportSize({ width, height: 600 })
+      assert.isTrue(await isLegible(page.getByText(text), text), `${width} px`)
+    }
+  })
+
+  it("The dialog of a key of 700 characters has its buttons in the window", async () => {
+    const { page } = await boardWith("long/".repeat(140), "holder")
+    await page.setViewportSize({ width: 760, height: 500 })
+    await openDialog(page, "long/")
+    assert.isTrue(await isLegible(page.getByRole("heading", { name: "Release" }), "Release"))
+    for (const name of ["Ask to stop", "Force", "Close"]) {
+      assert.isTrue(await isLegible(page.getByRole("button", { name }), name), name)
+    }
+  })
+
+  it("A long host name keeps its end, as a holder and after a loss", async () => {
+    const { page } = await boardWith("pod", pod)
+    run(Effect.andThen(Dlock.lock("pod/lost", { metadata: pod, ttl: "3 seconds", renew: false }), Effect.never))
+    await shows(page, "pod/lost", /^lost/).then(() => shows(page, "pod/lost", "free"))
+    const names = await page.getByText(pod).all()
+    assert.lengthOf(names, 2)
+    for (const width of [400, 760, 970, 1280]) {
+      await page.setViewportSize({ width, height: 600 })
+      for (const name of names) assert.isTrue(await isLegible(name, "x2k4p pid 1"), `${width} px`)
+    }
+  })
+
+  it("Metadata that differs in blanks or invisible characters looks different, as in `dlock ls`", async () => {
+    const shown = { "a b": "a b", "a  b": "a \\u{20}b", " ": "\\u{20}", "\u3164": "\\u{3164}" }
+    await Promise.all(Object.keys(shown).map(async (name, i) => onTestFinished(await hold(`blank/${i}`, name))))
+    const page = await open((await startBoard("blank/")).url)
+    assert.deepStrictEqual(await page.locator("td:nth-child(2)").allTextContents(), Object.values(shown))
+    const { stdout } = await runCli(server.url, ["ls", "blank/"])
+    for (const name of Object.values(shown)) assert.include(stdout, `(${name})`)
+  })
+
+  it("The dialog of a semaphore tells how long each holder has held", async () => {
+    run(permit("ages", { metadata: "worker" }))
+    const page = await open((await startBoard("ages", "--release")).url)
+    await shows(page, "ages", /^([2-9]\.\d|\d\d) s$/)
+    run(permit("ages", { metadata: "worker" }))
+    await shows(page, "ages", "2 of 4").then(() => openDialog(page, "ages"))
+    const ages = [...(await page.getByRole("group").innerText()).matchAll(/held for ([\d.]+) s/g)]
+    assert.lengthOf(ages, 2)
+    assert.isAbove(Number(ages[0]![1]) - Number(ages[1]![1]), 1)
+  })
+
+  it("The filter ignores timers", async () => {
+    run(Effect.andThen(Dlock.lock("timer/b", { ttl: 300, renew: false, lockDelay: "1 hour" }), Effect.never))
+    for (const name of ["holder", "waiter"]) job("timer/a", name)
+    const page = await open((await startBoard("timer/")).url)
+    await Promise.all([shows(page, "timer/a", /^queue seen for \d\.\d s/), shows(page, "timer/b", "ends in 59m")])
+    for (const [text, keys] of Object.entries({ ".": [], "59m": [], "lockDelay": ["timer/b"] })) {
+      await page.getByLabel("Filter").fill(text)
+      assert.deepStrictEqual(await keysOf(page), keys)
+    }
+  })
+
+  it("A button keeps its focus when its row moves", async () => {
+    for (const key of ["focus/a", "focus/b"]) job(key, "holder")
+    const page = await open((await startBoard("focus/", "--release")).url)
+    await rowOf(page, "focus/b").getByRole("button").focus()
+    const waiter = job("focus/b", "waiter")
+    await waitFor(async () => (await keysOf(page)).join() === "focus/b,focus/a").then(waiter.stop)
+    await waitFor(async () => (await keysOf(page)).join() === "focus/a,focus/b")
+    assert.strictEqual(await rowOf(page, "focus/b").locator(":focus").count(), 1)
+  })
+
+  it("It explains a wrong token", async () => {
+    const { page, url } = await boardWith("token", "holder")
+    const notice = page.getByText("does not accept the token")
+    assert.isFalse(await notice.isVisible())
+    await page.goto(url.slice(0, -1)).then(() => notice.waitFor())
+    await page.goto(url).then(() => notice.waitFor({ state: "hidden" }))
+  })
+
+  it("Its orange text has a contrast of 4.5 to 1, as WCAG asks", async () => {
+    const { page } = await boardWith("contrast", "holder")
+    const luminanceOf = async (selector: string, property: string) => {
+      const color = await page.locator(selector).evaluate(
+        (element, property) => element.ownerDocument.defaultView!.getComputedStyle(element).getPropertyValue(property),
+        property
+      )
+      const [r, g, b] = color.match(/\d+/g)!.map((value) => Number(value) / 255)
+        .map((value) => value <= 0.04045 ? value / 12.92 : ((value + 0.055) / 1.055) ** 2.4)
+      return 0.2126 * r! + 0.7152 * g! + 0.0722 * b! + 0.05
+    }
+    for (const colorScheme of ["light", "dark"] as const) {
+      await page.emulateMedia({ colorScheme })
+      const ratio = await luminanceOf("small.waits", "color") / await luminanceOf("body", "background-color")
+      assert.isAtLeast(Math.max(ratio, 1 / ratio), 4.5, colorScheme)
+    }
   })
 })
