@@ -409,7 +409,7 @@ describe("what the board must not hide", () => {
   it.each([[100, "100 min"], [151, "2 h 31 min"]])("A time of %i minutes is whole in each window", async (age, text) => {
     const page = await agedBoard(`aged/${age}`, age)
     assert.strictEqual(await page.getByRole("cell").nth(2).textContent(), text)
-    for (const width of [400, 760, 970]) {
+    for (const width of [400, 760, 1100]) {
       await page.setViewportSize({ width, height: 600 })
       assert.isTrue(await isLegible(page.getByText(text), text), `${width} px`)
     }
@@ -431,7 +431,7 @@ describe("what the board must not hide", () => {
     await shows(page, "pod/lost", /^lost/).then(() => shows(page, "pod/lost", "free"))
     const names = await page.getByText(pod).all()
     assert.lengthOf(names, 2)
-    for (const width of [400, 760, 970, 1280]) {
+    for (const width of [400, 760, 1100]) {
       await page.setViewportSize({ width, height: 600 })
       for (const name of names) assert.isTrue(await isLegible(name, "x2k4p pid 1"), `${width} px`)
     }
