@@ -313,7 +313,7 @@ export const forceRelease = (
  * This is the gentle form of {@link forceRelease}. Their work is interrupted, and `lost` and `check` fail with
  * reason `Revoked`. The key passes on when the holders have released it, so nothing overlaps. A holder that does not
  * receive the message, or ignores it, keeps the key. A {@link Lock.withMulti withMulti} that still waits for other keys
- * keeps it until it has them all.
+ * keeps it until it has them all. If Redis denies the message, the call fails with {@link BackendError}.
  *
  * The `hold` of a finished {@link Dlock.singleton} and a ticket have no work under them, so they end immediately. A
  * scheduled job can then run again.

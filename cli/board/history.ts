@@ -71,13 +71,17 @@ const labelOf = (holder: Holder): string =>
 
 const describe = (inspection: Inspection): Description => {
   const { key, kind, notes, usage, waiting } = rowOf(inspection)
-  const occupants = holdersOf(inspection).flatMap((holder) =>
-    holder.fencingToken === undefined ? [] : [{ fencingToken: holder.fencingToken, label: labelOf(holder) }]
-  )
-  return { key, kind, keyText: showKey(key), usage, notes, occupants, waiting }
+  const holders = holdersOf(inspection)
+  const occupants = holders.flatMap((holder) => {
+    const { fencingToken, isKept = false } = holder
+    return fencingToken === undefined ? [] : [{ fencingToken, label: labelOf(holder), isKept }]
+  })
+  const idle = holders.filter((one) => !isWorking(one))
+    .map((one) => `${nameOf(one)} (${one.isKept ? "reserved" : "expired"})`)
+  return { key, kind, keyText: showKey(key), usage, notes, idle, occupants, waiting }
 }
 
-const unused = { usage: undefined, notes: "", occupants: [], waiting: 0 }
+const unused = { usage: undefined, notes: "", idle: [], occupants: [], waiting: 0 }
 
 const queuesAfter = (queues: ReadonlyArray<Span>, waiting: number, now: number): ReadonlyArray<Span> => {
   const kept = queues.filter(({ until = now }) => now - until < retentionMillis.released)

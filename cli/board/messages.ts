@@ -23,6 +23,8 @@ export interface Holding extends Span {
 export interface Occupant {
   readonly fencingToken: number
   readonly label: string
+  /** Whether it is a reservation. */
+  readonly isKept: boolean
 }
 
 export interface Description {
@@ -33,6 +35,8 @@ export interface Description {
   readonly usage: string | undefined
   /** What `dlock ls` adds to the key. */
   readonly notes: string
+  /** The processes that keep the key without working, each with the reason. */
+  readonly idle: ReadonlyArray<string>
   readonly occupants: ReadonlyArray<Occupant>
   readonly waiting: number
 }
@@ -51,6 +55,8 @@ export interface Change {
   readonly readAt: number
   /** Why it has not read them since. */
   readonly problem: string | undefined
+  /** About the servers, or empty. */
+  readonly notice: string
   /** What to say if there is no key. */
   readonly ifEmpty: string
   readonly states: ReadonlyArray<KeyState>
@@ -68,5 +74,7 @@ export interface ReleaseRequest {
   readonly key: string
   readonly kind: Exclude<KeyState["kind"], "flight">
   readonly fencingTokens: ReadonlyArray<number>
+  /** Which of them the operator has seen as reservations. A job that ends under `hold` keeps its fencing token. */
+  readonly reserved: ReadonlyArray<number>
   readonly force: boolean
 }

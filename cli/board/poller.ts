@@ -4,6 +4,7 @@ import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import * as Dlock from "../../src/Dlock.js"
 import { formatError } from "../shared/errors.js"
+import { graceNotice } from "../shared/grace.js"
 import type { Tracks } from "./history.js"
 import { observe } from "./history.js"
 import type { Change } from "./messages.js"
@@ -21,6 +22,7 @@ export class Poller {
   private polls: ReadonlyArray<{ readonly readAt: number; readonly tracks: Tracks }> = []
   private startedAt = 0
   private problem: string | undefined
+  private notice = ""
   private hasLostContact = false
   private empty = { text: "", until: -Infinity }
 
@@ -35,6 +37,7 @@ export class Poller {
     return {
       readAt,
       problem: this.problem,
+      notice: this.notice,
       ifEmpty: this.empty.text,
       states: [...tracks].flatMap(([id, { state }]) => before?.get(id)?.state === state ? [] : [state]),
       gone: before && [...before.keys()].filter((id) => !tracks.has(id))
@@ -54,6 +57,7 @@ export class Poller {
     if (tracks.size === 0 && now >= this.empty.until) {
       this.empty = { text: yield* this.describeEmpty, until: now + emptyTextMillis }
     }
+    this.notice = yield* graceNotice
     this.polls = [{ readAt: now, tracks }, ...this.polls].slice(0, keptPolls)
     this.startedAt = startedAt
     this.problem = undefined

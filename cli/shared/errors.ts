@@ -73,11 +73,16 @@ const backendAdvice: ReadonlyArray<readonly [cause: RegExp, advice: string]> = [
 
 export const causeOf = ({ cause }: BackendError): string => cause instanceof Error ? cause.message : String(cause)
 
+/** A server that hangs still runs the command when it continues. */
+const mayStillRelease = ({ operation, outcome, reason }: BackendError): boolean =>
+  ["askRelease", "forceRelease"].includes(operation) && outcome === "Unknown" && reason !== "Refused"
+
 const messageOf = (error: unknown): string => {
   if (!(error instanceof Error)) return String(error)
   if (!(error instanceof BackendError)) return error.message
   const [, advice] = backendAdvice.find(([cause]) => cause.test(causeOf(error))) ?? []
-  return advice === undefined ? `${causeOf(error)}.` : `${causeOf(error)}. ${advice}.`
+  const consequence = mayStillRelease(error) && "The release may still be applied"
+  return `${[causeOf(error), consequence, advice].filter(Boolean).join(". ")}.`
 }
 
 /** Describes an error on one line, naming flags instead of API options. */

@@ -9,6 +9,7 @@ import * as Terminal from "effect/Terminal"
 import * as Dlock from "../../src/Dlock.js"
 import { formatError } from "../shared/errors.js"
 import { kindFlag, kinds } from "../shared/flags.js"
+import { graceNotice, printGraceNotice } from "../shared/grace.js"
 import { printList, startsWith } from "../shared/listing.js"
 import { connected, dlock } from "../shared/settings.js"
 import { keepHeapSmall } from "../shared/smallHeap.js"
@@ -38,10 +39,10 @@ const live = (options: Dlock.ListOptions) =>
         const { begin, end, endOfLine } = terminalCodes
         yield* terminal.display(begin + lines.join(endOfLine) + end)
       })
-    const refresh = rowsOf(options).pipe(
+    const refresh = Effect.all({ rows: rowsOf(options), notice: graceNotice }).pipe(
       Effect.match({
         onFailure: (error) => ({ ...screen, problem: formatError(error) }),
-        onSuccess: (rows) => ({ ...screen, rows, problem: undefined })
+        onSuccess: (read) => ({ ...screen, ...read, problem: undefined })
       }),
       Effect.flatMap(show)
     )
@@ -64,7 +65,10 @@ const live = (options: Dlock.ListOptions) =>
 
 /** Prints once, for a file or another program. */
 const once = (options: Dlock.ListOptions) =>
-  Effect.flatMap(rowsOf(options), (rows) => Console.log(tableOf({ ...empty, rows }).join("\n")))
+  rowsOf(options).pipe(
+    Effect.flatMap((rows) => Console.log(tableOf({ ...empty, rows }).join("\n"))),
+    Effect.andThen(printGraceNotice)
+  )
 
 export const top = Command.make("top", { startsWith, kinds: kindFlag(kinds) }, (options) =>
   Effect.gen(function*() {

@@ -28,9 +28,19 @@ export interface Screen {
   readonly scrollTop: number
   /** Why the rows are outdated, if they are. */
   readonly problem: string | undefined
+  /** About the servers, or empty. */
+  readonly notice: string
 }
 
-export const empty: Screen = { rows: [], sort: "since", filter: "", isTyping: false, scrollTop: 0, problem: undefined }
+export const empty: Screen = {
+  rows: [],
+  sort: "since",
+  filter: "",
+  isTyping: false,
+  scrollTop: 0,
+  problem: undefined,
+  notice: ""
+}
 
 const nextSort = (sort: Sort): Sort => {
   const names: ReadonlyArray<string> = Object.keys(sorts)
@@ -103,4 +113,4 @@ export const render = (
   screen: Screen,
   { columns, rows }: { readonly columns: number; readonly rows: number }
 ): ReadonlyArray<string> =>
-  [summary(screen), "", ...tableOf(screen, rows - 2)].slice(0, rows).map((line) => truncate(line, columns))
+  [summary(screen), screen.notice, ...tableOf(screen, rows - 2)].slice(0, rows).map((line) => truncate(line, columns))

@@ -119,6 +119,16 @@ describe("a Redis user without a permission", () => {
         held(yield* limited.refresh("C"))
         assert.deepStrictEqual([...yield* admin.events, ...yield* limited.events], [])
       }))
+
+    it.live(`R17: A user without ${what} cannot ask a holder to stop, and learns that`, () =>
+      Effect.gen(function*() {
+        const { admin, limited } = yield* world(rules!, true)
+        const fence = granted(yield* admin.once("A"))
+        const error = yield* Effect.flip(limited.revoke(fence, true))
+        assert.strictEqual(error.reason, "Refused")
+        assert.match(error.message, /NOPERM|The user executing the script|ACL failure in script/)
+        held(yield* admin.refresh("A"))
+      }))
   }
 
   it.live("A user without INFO still learns the server's time, and sends no acquire after its leave", () =>

@@ -11,6 +11,9 @@ const actions = [[byId("ask", HTMLButtonElement), false], [byId("force", HTMLBut
 /** Longer than the board waits for Redis, so that the operator learns why that has failed. */
 const timeoutMillis = 10_000
 
+const reservationWarning =
+  "Both buttons end a reservation immediately. The job of a hold can then run again, and a ticket becomes invalid."
+
 let chosen: Omit<ReleaseRequest, "force"> | undefined
 
 const choose = (next: typeof chosen): void => {
@@ -23,15 +26,17 @@ export const confirmRelease = ({ key, keyText, kind, occupants }: KeyState): voi
   if (kind === "flight") return
   const all = { label: `all of these (${occupants.length})`, tokens: occupants.map(({ fencingToken }) => fencingToken) }
   const each = occupants.map(({ fencingToken, label }) => ({ label, tokens: [fencingToken] }))
+  const reserved = occupants.filter(({ isKept }) => isKept).map(({ fencingToken }) => fencingToken)
   const isOnly = each.length === 1
   choices.replaceChildren(...[...each, ...isOnly ? [] : [all]].map(({ label, tokens }) => {
     const [line, radio] = [element("label"), element("input")]
     Object.assign(radio, { type: "radio", name: "holder", checked: isOnly })
-    radio.addEventListener("change", () => choose({ key, kind, fencingTokens: tokens }))
+    radio.addEventListener("change", () => choose({ key, kind, fencingTokens: tokens, reserved }))
     line.append(radio, label)
     return line
   }))
-  choose(isOnly ? { key, kind, fencingTokens: all.tokens } : undefined)
+  if (reserved.length > 0) choices.append(Object.assign(element("p"), { textContent: reservationWarning }))
+  choose(isOnly ? { key, kind, fencingTokens: all.tokens, reserved } : undefined)
   setText(byId("which", HTMLElement), keyText)
   dialog.showModal()
 }

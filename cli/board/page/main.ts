@@ -11,6 +11,7 @@ const body = byId("rows", HTMLTableSectionElement)
 const footer = byId("footer", HTMLElement)
 const summary = byId("summary", HTMLElement)
 const problem = byId("problem", HTMLElement)
+const serverNotice = byId("notice", HTMLElement)
 const wrongToken = byId("wrong-token", HTMLElement)
 
 /** More rows would make the browser slow. */
@@ -126,7 +127,7 @@ const remove = (id: string): void => {
   visible.delete(element)
 }
 
-const apply = ({ gone, ifEmpty, mayRelease, readAt, states }: Answer): void => {
+const apply = ({ gone, ifEmpty, mayRelease, notice, readAt, states }: Answer): void => {
   document.body.classList.toggle("releases", mayRelease)
   wrongToken.hidden = mayRelease || location.hash === ""
   if (readAt === latest.readAt) return
@@ -135,6 +136,8 @@ const apply = ({ gone, ifEmpty, mayRelease, readAt, states }: Answer): void => {
   for (const id of gone ?? [...rows.keys()].filter((id) => !sent.has(id))) forget(id)
   states.forEach(show)
   summarize()
+  serverNotice.hidden = notice === ""
+  setText(serverNotice, notice)
   arrange(body.matches(":hover"))
   tick()
 }

@@ -25,10 +25,16 @@ export const isFree = ({ holdings, notes, waiting }: KeyState): boolean =>
 export const lastEnd = ({ holdings }: KeyState, ...ways: ReadonlyArray<string>): Holding | undefined =>
   holdings.findLast(({ end }) => end !== undefined && ways.includes(end.how))
 
-const describeEnd = ({ end, until = 0 }: Holding, now: number): string =>
-  end?.how === "lost"
-    ? `lost ${formatMillis(now - until)} ago by `
-    : `end unknown, last seen ${formatMillis(now - until)} ago: `
+/** How and when the last holder has vanished, and the names of all that have vanished in that way. */
+const describeEnds = (state: KeyState, now: number): readonly [what: string, names: string] => {
+  const how = lastEnd(state, "lost", "unknown")?.end?.how
+  if (how === undefined) return ["", ""]
+  const ended = state.holdings.filter(({ end }) => end?.how === how)
+  const ages = new Set(ended.map(({ until = 0 }) => formatMillis(now - until)))
+  const when = [...ages].toSpliced(1, ages.size - 2).join(" to ")
+  const names = [...new Set(ended.map(({ name }) => name))].join(", ")
+  return [how === "lost" ? `lost ${when} ago by ` : `end unknown, last seen ${when} ago: `, names]
+}
 
 /** Only their age tells the holders in one process apart. */
 const withAges = (state: KeyState, now: number): KeyState => ({
@@ -91,13 +97,13 @@ export class Row {
 
   show(state: KeyState): void {
     this.state = state
-    const { holdings, kind, notes, occupants, queues, usage, waiting } = state
+    const { holdings, idle, kind, notes, occupants, queues, usage, waiting } = state
     const [first, ...others] = holdings.filter(isHeld)
     this.element.classList.toggle("free", isFree(state))
     this.button.disabled = occupants.length === 0
     setText(this.kind, [kind === "readWriteLock" ? "read-write lock" : kind, ...usage ? [usage] : []].join(", "))
     const more = others.length > 0 ? ` and ${others.length} more` : ""
-    const holder = first === undefined ? isFree(state) ? "free" : "nobody" : first.name + more
+    const holder = [...idle, ...first ? [first.name + more] : []].join(", ") || (isFree(state) ? "free" : "nobody")
     setLine(this.holder, holder, occupants.map(({ label }) => label).join("\n"))
     setLine(this.notes, notes)
     setText(this.waiting, waiting === 0 ? "–" : String(waiting))
@@ -121,11 +127,11 @@ export class Row {
       bar.style.width = `${positionOf(until, now) - positionOf(from, now)}%`
     }
     const { holdings, queues, waiting } = this.state
-    const [first, queue, ended] = [holdings.find(isHeld), queues.at(-1), lastEnd(this.state, "lost", "unknown")]
+    const [first, queue, [what, names]] = [holdings.find(isHeld), queues.at(-1), describeEnds(this.state, now)]
     setText(this.heldFor, first === undefined ? "–" : formatMillis(now - first.from))
     setLine(this.queuedFor, waiting > 0 && queue ? `queue seen for ${formatMillis(now - queue.from)}` : "")
-    setLine(this.end, ended === undefined ? "" : describeEnd(ended, now))
-    setLine(this.endedBy, ended?.name ?? "")
+    setLine(this.end, what)
+    setLine(this.endedBy, names)
   }
 
   /** All that the row shows, for the filter. Without its timers, or rows would come and go as those run. */

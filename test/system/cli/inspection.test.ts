@@ -252,7 +252,7 @@ describe("dlock top", () => {
     await own.kill()
     await shows(/cannot connect[^]*followed/)
     await own.restart()
-    await shows(/held, \d+ waiting/)
+    await shows(/held, \d+ waiting[^]*grants no new locks for another \d+s/)
     terminal.stdin.write("q")
     const code = await new Promise((resolve) => terminal.once("close", resolve))
     assert.strictEqual(code, 0)
@@ -282,6 +282,8 @@ describe("the read-only user of docs/cli.md", () => {
     await Effect.runPromise(dueTick(copy, "visits"))
     const owner = new Redis(url)
     onTestFinished(() => owner.disconnect())
+    // The copied note names the original server, so the copy would be in a grace period.
+    await owner.del("dlock:server")
     await owner.call("ACL", "SETUSER", "viewer", ...rules)
     const viewer = url.replace("//", "//viewer:secret@")
     const { counts } = await countCommands(owner, async () => {

@@ -140,7 +140,8 @@ describe("a release on the board", () => {
     run(permit("pool", { metadata: "later" }))
     await shows(page, "pool", "3 of 4")
     await page.getByRole("radio", { name: "all of these (3)" }).check()
-    await press(page, "Force").then(() => says(page, "Took the key from 2 holders. 1 no longer had the key."))
+    await press(page, "Force")
+    await says(page, "Took the key from 2 holders. 1 no longer had the key, or had finished and left a reservation.")
     await waitFor(async () => (await namesOf("pool", "semaphore")).join() === "later")
   })
 
@@ -286,7 +287,7 @@ describe("what the board shows", () => {
     const page = await open((await startBoard("shut/", "--release")).url)
     const notes = { delayed: "1 expired lease, lockDelay ends in 59m", reserved: "1 reservation (a hold or a ticket)" }
     for (const [key, note] of Object.entries(notes)) {
-      await Promise.all([shows(page, key, note), shows(page, key, "nobody")])
+      await Promise.all([shows(page, key, note), shows(page, key, / pid \d+ \((expired|reserved)\)$/)])
       assert.include((await runCli(server.url, ["ls", `shut/${key}`])).stdout, note)
       await openDialog(page, key).then(() => press(page, "Force"))
       await says(page, "Took the key from 1 holder.").then(() => press(page, "Close"))
@@ -369,7 +370,9 @@ describe("what the board must not hide", () => {
       range.setStart(text, start)
       range.setEnd(text, start + part.length)
       const { bottom, left, right, top } = range.getBoundingClientRect()
-      return [left + 1, right - 1].every((x) => element.ownerDocument.elementFromPoint(x, (top + bottom) / 2) === element)
+      return [left + 1, right - 1].every((x) =>
+        element.ownerDocument.elementFromPoint(x, (top + bottom) / 2) === element
+      )
     }, part)
 
   it("While the pointer rests on a row, it says that it is paused, and leaves no blank line", async () => {
@@ -395,7 +398,10 @@ describe("what the board must not hide", () => {
     const page = await open((await startBoard("use/")).url)
     await shows(page, "use/a", "holder").then(freed.stop)
     run(Effect.andThen(Dlock.lock("use/b", { ttl: "3 seconds", renew: false }), Effect.never))
-    await Promise.all([shows(page, "use/a", "free"), shows(page, "use/b", /^lost/).then(() => shows(page, "use/b", "free"))])
+    await Promise.all([
+      shows(page, "use/a", "free"),
+      shows(page, "use/b", /^lost/).then(() => shows(page, "use/b", "free"))
+    ])
     assert.deepStrictEqual(await keysOf(page), ["use/c", "use/b", "use/a"])
   })
 
@@ -406,14 +412,17 @@ describe("what the board must not hide", () => {
     assert.isAtLeast(bar.x + bar.width, line.x + line.width)
   })
 
-  it.each([[100, "100 min"], [151, "2 h 31 min"]])("A time of %i minutes is whole in each window", async (age, text) => {
-    const page = await agedBoard(`aged/${age}`, age)
-    assert.strictEqual(await page.getByRole("cell").nth(2).textContent(), text)
-    for (const width of [400, 760, 1100]) {
-      await page.setViewportSize({ width, height: 600 })
-      assert.isTrue(await isLegible(page.getByText(text), text), `${width} px`)
+  it.each([[100, "100 min"], [151, "2 h 31 min"]])(
+    "A time of %i minutes is whole in each window",
+    async (age, text) => {
+      const page = await agedBoard(`aged/${age}`, age)
+      assert.strictEqual(await page.getByRole("cell").nth(2).textContent(), text)
+      for (const width of [400, 760, 1100]) {
+        await page.setViewportSize({ width, height: 600 })
+        assert.isTrue(await isLegible(page.getByText(text), text), `${width} px`)
+      }
     }
-  })
+  )
 
   it("The dialog of a key of 700 characters has its buttons in the window", async () => {
     const { page } = await boardWith("long/".repeat(140), "holder")

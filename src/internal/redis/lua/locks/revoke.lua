@@ -66,8 +66,11 @@ return function(keys, fence, asks, from, after)
       revoked = revoked + 1
     end
   end
+  local hasAsked = asks and events ~= nil
   -- Settling can fail, as while the slot moves. A repeated command would find no holders to count and to notify.
   if pcall(settleLock, lock) then pcall(shortenLockExpiry, lock) else lock.isUnsettled = true end
-  publishEvents()
+  local refusal = publishEvents()
+  -- A renewal reveals a grant or a forced release, but only the message brings a request.
+  if hasAsked and refusal then error(refusal, 0) end
   return "Revoked", revoked, lock.isUnsettled and 1 or 0, revoked == 0 and next or ""
 end

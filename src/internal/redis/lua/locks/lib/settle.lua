@@ -34,9 +34,10 @@ end
 -- Sends the events. R8 (failure isolation): this comes last, and uses pcall, so the grants stand even if it fails. An
 -- inbox gets its events in one message. More than MAX_STEPS are split, because receivers drop messages that are too
 -- long. Messages for `callerInbox` are added to `notes`, which only the script `leave` must pass.
+-- Returns the error of Redis if it has refused a message.
 function publishEvents(notes)
   if not events then return end
-  local latest, boxes = {}, {}
+  local latest, boxes, refusal = {}, {}, nil
   for at = 1, #events, 2 do
     local inbox, box = events[at], latest[events[at]]
     if not box or #box == MAX_STEPS then
@@ -50,10 +51,12 @@ function publishEvents(notes)
     if box.inbox == callerInbox then
       notes[#notes + 1] = { "Told", message }
     else
-      redis.pcall("PUBLISH", box.inbox, message)
+      local reply = redis.pcall("PUBLISH", box.inbox, message)
+      if type(reply) == "table" then refusal = reply.err end
     end
   end
   events = nil
+  return refusal
 end
 
 -- If a grant has emptied the order of a moving slot, the next read of it stops the script, whose retry would find
