@@ -498,7 +498,7 @@ describe("what the board must not hide", () => {
   it("Its orange text has a contrast of 4.5 to 1, as WCAG asks", async () => {
     const { page } = await boardWith("contrast", "holder")
     const luminanceOf = async (selector: string, property: string) => {
-      const color = await page.locator(selector).evaluate(
+      const color: string = await page.locator(selector).evaluate(
         (element, property) => element.ownerDocument.defaultView!.getComputedStyle(element).getPropertyValue(property),
         property
       )
