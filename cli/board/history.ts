@@ -3,6 +3,7 @@ import * as Duration from "effect/Duration"
 import type { Holder, Inspection } from "../shared/view.js"
 import { holdersOf, isExpired, isWorking, nameOf, rowOf, showKey } from "../shared/view.js"
 import type { Description, Holding, KeyState, Span } from "./messages.js"
+import { unused } from "./messages.js"
 
 /** A holder at work, as it was last seen. */
 interface Lease {
@@ -80,8 +81,6 @@ const describe = (inspection: Inspection): Description => {
     .map((one) => `${nameOf(one)} (${one.isKept ? "reserved" : "expired"})`)
   return { key, kind, keyText: showKey(key), usage, notes, idle, occupants, waiting }
 }
-
-const unused = { usage: undefined, notes: "", idle: [], occupants: [], waiting: 0 }
 
 const queuesAfter = (queues: ReadonlyArray<Span>, waiting: number, now: number): ReadonlyArray<Span> => {
   const kept = queues.filter(({ until = now }) => now - until < retentionMillis.released)

@@ -41,6 +41,9 @@ export interface Description {
   readonly waiting: number
 }
 
+/** Describes a key that Redis no longer lists. */
+export const unused = { usage: undefined, notes: "", idle: [], occupants: [], waiting: 0 }
+
 export interface KeyState extends Description {
   /** Contains the kind and the key. */
   readonly id: string

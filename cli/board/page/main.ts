@@ -1,5 +1,6 @@
 /** The page of `dlock board`. It shows what the board has read, and its times move on only with a new reading. */
 import type { Answer, KeyState } from "../messages.js"
+import { unused } from "../messages.js"
 import { ask } from "./board.js"
 import { confirmRelease } from "./dialog.js"
 import { byId, setText } from "./dom.js"
@@ -114,7 +115,7 @@ const show = (state: KeyState): void => {
 
 const forget = (id: string): void => {
   const row = rows.get(id)
-  row?.show({ ...row.state, usage: undefined, notes: "", occupants: [], waiting: 0, holdings: [], queues: [] })
+  row?.show({ ...row.state, ...unused, holdings: [], queues: [] })
   forgotten.add(id)
 }
 
