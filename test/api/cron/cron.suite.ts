@@ -22,21 +22,27 @@ export const cron = (world: World): void => {
 const retries = ({ elapse, makeServer, name, test }: World): void =>
   test(`R88: A failed tick is retried and listed, and two calls of \`rerun\` run it once (${name})`, () =>
     Effect.gen(function*() {
-      const [start, key] = [yield* makeServer, yield* newKey]
-      const soon = new Date((yield* Clock.currentTimeMillis) + 3_000)
-      const when = `${soon.getUTCSeconds()} ${soon.getUTCMinutes()} * * * *`
-      const runs: Array<readonly [tick: number, attempt: number]> = []
-      const job = ({ attempt, scheduledAt }: Singleton.CronContext) =>
-        runs.push([scheduledAt.getTime(), attempt]) < 3 ? Effect.fail("down") : Effect.void
-      const layer = Singleton.cron(key, when, job, { ...plainCron, retry: { times: 1, delay: 100 } })
+      const start = yield* makeServer
       const hosts = (yield* Effect.all([start, start], { concurrency: 2 })).map(({ dlock }) =>
         Context.make(Dlock.Dlock, dlock)
       )
-      for (const host of hosts) yield* Effect.provide(Layer.build(Layer.fresh(layer)), host)
-      const status = Effect.map(
-        Effect.provide(Singleton.listCrons, hosts[0]!),
-        (all) => all.find((one) => one.key === key)
-      )
+      const runs: Array<readonly [tick: number, attempt: number]> = []
+      const job = ({ attempt, scheduledAt }: Singleton.CronContext) =>
+        runs.push([scheduledAt.getTime(), attempt]) < 3 ? Effect.fail("down") : Effect.void
+      const statusOf = (key: string) =>
+        Effect.map(Effect.provide(Singleton.listCrons, hosts[0]!), (all) => all.find((one) => one.key === key))
+      /** A new job begins with its next tick, so on a busy machine this one can come too soon. */
+      const register = (leadMillis: number): Effect.Effect<string, unknown, Scope.Scope> =>
+        Effect.gen(function*() {
+          const [key, soon] = [yield* newKey, new Date((yield* Clock.currentTimeMillis) + leadMillis)]
+          const when = `${soon.getUTCSeconds()} ${soon.getUTCMinutes()} * * * *`
+          const layer = Singleton.cron(key, when, job, { ...plainCron, retry: { times: 1, delay: 100 } })
+          for (const host of hosts) yield* Effect.provide(Layer.build(Layer.fresh(layer)), host)
+          const first = yield* Effect.repeat(Effect.andThen(elapse(0.1), statusOf(key)), { until: Boolean })
+          return first!.state === "New" && first!.nextTick > soon ? yield* register(2 * leadMillis) : key
+        })
+      const key = yield* register(2_000)
+      const status = statusOf(key)
       const until = (state: string, attempt: number) =>
         Effect.repeat(Effect.andThen(elapse(0.1), status), {
           until: (one) => one?.state === state && one.attempt === attempt
