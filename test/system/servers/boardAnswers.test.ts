@@ -48,7 +48,7 @@ describe("a release", () => {
     assert.match(await answerTo(page, "Ask to stop"), /^(?!.*may still be).*permissions of that user\.$/)
     const { code, stderr, stdout } = await runCli(url, ["release", "viewed"])
     assert.deepStrictEqual([code, stdout], [69, ""])
-    assert.include(stderr, "permissions of that user")
+    assert.match(stderr, /PUBLISH to the holder was refused: (?!ERR).*permissions of that user/s)
     assert.lengthOf(await holdersOf("viewed"), 1)
   })
 

@@ -71,6 +71,6 @@ return function(keys, fence, asks, from, after)
   if pcall(settleLock, lock) then pcall(shortenLockExpiry, lock) else lock.isUnsettled = true end
   local refusal = publishEvents()
   -- A renewal reveals a grant or a forced release, but only the message brings a request.
-  if hasAsked and refusal then error(refusal, 0) end
+  if hasAsked and refusal then error("PUBLISH to the holder was refused: " .. refusal:gsub("^ERR ", ""), 0) end
   return "Revoked", revoked, lock.isUnsettled and 1 or 0, revoked == 0 and next or ""
 end
