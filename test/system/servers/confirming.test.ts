@@ -16,7 +16,6 @@ import {
   redisWith,
   serve,
   serveClients,
-  serveCold,
   slack,
   test,
   timed,
@@ -210,7 +209,7 @@ describe.concurrent("a lock that replicas have to confirm", () => {
       const [first, second, last] = ["b", "c", "a"] as const
       yield* Effect.forEach([first, second, last], (key, i) => untilConfirmed(primaries[i]!, 1, key))
       const cluster = { nodes: primaries.map(({ port }) => ({ host: "127.0.0.1", port })) }
-      const { dlock } = yield* serveCold("", { cluster, ...confirmed })
+      const { dlock } = yield* serve("", { cluster, ...confirmed })
       yield* Effect.scoped(dlock.multi([first, last]))
       replicas[0]!.freeze()
       assert.strictEqual((yield* Effect.flip(Effect.scoped(dlock.once(first)))).reason, "Unconfirmed")
@@ -307,7 +306,8 @@ describe.concurrent("a client that is cut off with the old primary, while a repl
       ])
       const first = yield* serve(primary.url, { ttl: 100_000 })
       between.stall()
-      const cutAt = now()
+      // A lease also runs while the machine starves this process, which `now` leaves out.
+      const [cutAt, reallyCutAt] = [now(), performance.now()]
       const held = yield* first.dlock.once("k")
       yield* ask(replica, (client) => client.replicaof("NO", "ONE"))
       yield* ask(
@@ -317,7 +317,7 @@ describe.concurrent("a client that is cut off with the old primary, while a repl
       atMost("cut off, `min-replicas-max-lag 3`: the last write", now() - cutAt, 5_000 + slack)
       const second = yield* serve(replica.url, { ttl })
       yield* second.dlock.once("k")
-      assert.isAbove(Duration.toMillis(yield* held.remaining), 0.98 * 100_000 - (now() - cutAt))
+      assert.isAbove(Duration.toMillis(yield* held.remaining), 0.98 * 100_000 - (performance.now() - reallyCutAt))
     }))
 
   test("A holder on a cut-off primary keeps its lock indefinitely if no replica is required", () =>

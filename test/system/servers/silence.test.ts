@@ -6,6 +6,7 @@ import type * as Scope from "effect/Scope"
 import type { ServiceOptions } from "../../support/faults.js"
 import { atMost, nothingUnhandled, proxyTo, serveCold, test, timed, untilWaiting } from "../../support/faults.js"
 import type { Proxy } from "../../support/proxy.js"
+import { waitFor } from "../../support/until.js"
 import { ask, clustered, watched } from "./topologies.js"
 
 interface World {
@@ -38,6 +39,12 @@ const cluster = Effect.gen(function*() {
       })
       return proxy
     }))
+  // Until the gossip has spread, a client would bypass a proxy, and then see the server's address change.
+  const namesProxies = (nodes: unknown) => proxies.every(({ port }) => String(nodes).includes(`:${port}@`))
+  yield* Effect.forEach(
+    primaries,
+    (primary) => ask(primary, (client) => waitFor(() => client.call("CLUSTER", "NODES"), 20_000, namesProxies))
+  )
   return { options: { cluster: { nodes: proxies.map(({ port }) => ({ host: "127.0.0.1", port })) } }, proxies }
 })
 
