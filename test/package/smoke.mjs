@@ -30,6 +30,12 @@ const later = Effect.gen(function*() {
     })
   )
   assert.equal(yield* Deferred.await(ticked), 1)
+  const { listCrons, rerun } = modules.Singleton
+  assert.equal((yield* listCrons).find(({ key }) => key === `cron ${process.pid}`).timeZone, "Asia/Tokyo")
+  // This job has had no tick that could run again.
+  yield* Layer.build(modules.Singleton.cron(`yearly ${process.pid}`, "0 0 1 1 *", job, { maxRun: 10, recover: false }))
+  assert.equal(yield* rerun(`yearly ${process.pid}`), false)
+  used.add(listCrons).add(rerun)
   used.add(DlockError).add(isDlockError).add(modules.Singleton.layer).add(modules.Singleton.cron)
   yield* Layer.build(modules.HttpFanout.layer())
   used.add(modules.HttpFanout.layer)
