@@ -75,12 +75,13 @@ layer(Live, { excludeTestServices: true, timeout: "2 minutes" })("transactions",
       assert.strictEqual((yield* provideService(steps, Catalog, catalog)).price, 2)
     }))
 
-  it.effect("cache: a call inside a transaction caches a price that is never committed", () =>
+  it.effect("cache: a call inside a transaction caches an uncommitted price, which a rollback forgets", () =>
     gen(function*() {
       const { catalog, get, id, rolledBack, set } = yield* makeAccount
       const ask = provideService(product(id), Catalog, catalog)
-      yield* rolledBack(andThen(set(0), ask))
-      assert.deepStrictEqual([yield* get, (yield* ask).price], [1, 0])
+      const cached = provideService(product(id), Catalog, { ...catalog, load: () => Effect.die("not cached") })
+      yield* rolledBack(andThen(andThen(set(0), ask), map(cached, ({ price }) => assert.strictEqual(price, 0))))
+      assert.deepStrictEqual([yield* get, (yield* ask).price], [1, 1])
     }))
 
   it.effect("OAuth: a rollback undoes the saved refresh token, unless the call precedes the transaction", () =>
