@@ -70,7 +70,7 @@ export const transactions = (makeSql: Effect.Effect<Sql>): void => {
       for (const _layer of [1, 2]) {
         const lines = yield* linesOf([...calls, ...calls].map(withTransaction))
         const subjects = Object.keys(warned).map((name) => `\`${name}\` was called inside a SQL transaction: "k"`)
-        assert.deepStrictEqual(lines.map((line) => /^.*?"k"/.exec(line)?.[0].replace(/ at \S+\d/, "")), subjects)
+        assert.deepStrictEqual(lines.map((line) => /^.*?"k"/.exec(line)?.[0].replace(/ at .+:\d+/, "")), subjects)
         assert.match(lines[0]!, /released before the commit.*Put `withTransaction` inside the lock/)
         assert.match(lines.at(-1)!, /never committed.*Call it outside `withTransaction`/)
       }
