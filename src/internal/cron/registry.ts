@@ -24,8 +24,7 @@ export class Registry {
   add(key: string, job: Rerun): Effect.Effect<void, never, Scope.Scope> {
     const { byKey } = this
     return Effect.uninterruptible(Effect.gen(function*() {
-      const sharers = byKey.get(key) ?? { jobs: new Set<Rerun>(), hasWarned: false }
-      byKey.set(key, sharers)
+      const sharers = byKey.getOrInsert(key, { jobs: new Set(), hasWarned: false })
       if (sharers.jobs.add(job).size > 1) {
         const fork = yield* makeFork
         fork(Effect.delay(warnUnlessOldest(key, sharers, job), cronSwapMillis))

@@ -8,7 +8,7 @@ export const directivesOf = (headers: Headers): ReadonlyMap<string, string> => {
   const all = (headers["cache-control"] ?? "").toLowerCase()
     .matchAll(/([^\s,="]+)(?:=(?:"((?:[^"\\]|\\.)*)"|([^\s,"]*)))?/g)
   for (const [, name = "", quoted, token = ""] of all) {
-    if (!directives.has(name)) directives.set(name, quoted ?? token)
+    directives.getOrInsert(name, quoted ?? token)
   }
   return directives
 }

@@ -3,9 +3,8 @@ const relays = new WeakMap<AbortSignal, { readonly listeners: Set<() => void>; r
 
 /** Calls the listener when the signal is aborted. Returns a function that removes it. */
 export const onAbort = (signal: AbortSignal, listener: () => void): () => void => {
-  const relay = relays.get(signal) ?? { listeners: new Set(), callAll: () => listeners.forEach((one) => one()) }
+  const relay = relays.getOrInsert(signal, { listeners: new Set(), callAll: () => listeners.forEach((one) => one()) })
   const listeners: Set<() => void> = relay.listeners
-  relays.set(signal, relay)
   if (listeners.size === 0) signal.addEventListener("abort", relay.callAll)
   listeners.add(listener)
   return () => {

@@ -20,8 +20,7 @@ export class Sharing<A, E> {
   of(key: object, other: object, make: Effect.Effect<A, E, Scope.Scope>): Effect.Effect<A, E, Scope.Scope> {
     return Effect.uninterruptibleMask((restore) =>
       Effect.flatMap(Scope.make(), (scope) => {
-        const all = this.#shared.get(key) ?? new Map<object, SharedResource<A, E>>()
-        this.#shared.set(key, all)
+        const all = this.#shared.getOrInsert(key, new Map())
         const found = all.get(other)
         const shared = found ?? { scope, made: Deferred.makeUnsafe<A, E>(), users: 0 }
         all.set(other, shared)

@@ -90,9 +90,7 @@ class ClientNodes extends Router {
   }
 
   private storeAt(name: string): Stores {
-    const node = this.nodes.get(name) ?? this.open(name)
-    this.nodes.set(name, node)
-    return node.store
+    return this.nodes.getOrInsertComputed(name, () => this.open(name)).store
   }
 
   private open(name: string): ClientNode {

@@ -122,9 +122,7 @@ export class Tracking {
           const answers = new Map<string, Found | undefined>()
           // The garbage collector finds an ended call late, and would move its callers to the old generation.
           for (const request of waiting.splice(0)) {
-            const { run } = request.known
-            if (!answers.has(run)) answers.set(run, this.foundAt(serverMillis, request))
-            request.onAnswer(answers.get(run))
+            request.onAnswer(answers.getOrInsertComputed(request.known.run, () => this.foundAt(serverMillis, request)))
           }
         },
         // After a refusal the script decides. After silence, it would wait a second time.

@@ -39,13 +39,13 @@ const listenersBySocket = new WeakMap<object, Set<OnReport>>()
 
 export const reportsOf = (client: Client): Reports => (onReport) => {
   const { stream } = client
-  const listeners = listenersBySocket.get(stream) ?? new Set<OnReport>()
-  if (!listenersBySocket.has(stream)) {
-    listenersBySocket.set(stream, listeners)
+  const listeners = listenersBySocket.getOrInsertComputed(stream, () => {
+    const all = new Set<OnReport>()
     const { keyPrefix = "" } = client.options
-    const read = findReports((key) => listeners.forEach((listener) => listener(key?.slice(keyPrefix.length))))
+    const read = findReports((key) => all.forEach((listener) => listener(key?.slice(keyPrefix.length))))
     stream.on("data", (chunk: unknown) => Buffer.isBuffer(chunk) && read(chunk))
-  }
+    return all
+  })
   listeners.add(onReport)
   return () => void listeners.delete(onReport)
 }
