@@ -24,6 +24,29 @@ export const localEnd = (sentAt: number, remainingMillis: number): number =>
 export const nextRefreshAt = (sentAt: number, remainingMillis: number, requestedMillis: number): number =>
   sentAt + Math.min(remainingMillis, requestedMillis) / 3
 
+export interface RefreshSchedule {
+  readonly refreshAt: number
+  /** When the pending refresh was due. Undefined without a pending refresh. */
+  readonly refreshingSince: number | undefined
+}
+
+/** An answer ends the pending refresh, unless it belongs to an older command. */
+export const endsRefresh = ({ refreshingSince }: RefreshSchedule, sentAt: number): boolean =>
+  refreshingSince !== undefined && sentAt >= refreshingSince
+
+/**
+ * The schedule after the answer to a command from `sentAt`, which calls for a refresh at `at`. Only the answer to the
+ * pending refresh can postpone the next one, because a message may have made that due (R43, refresh schedule).
+ */
+export const reschedule = (schedule: RefreshSchedule, sentAt: number, at: number): RefreshSchedule => {
+  const { refreshAt, refreshingSince } = schedule
+  if (endsRefresh(schedule, sentAt)) return { refreshAt: at, refreshingSince: undefined }
+  return { refreshAt: refreshingSince === undefined ? Math.min(refreshAt, at) : refreshAt, refreshingSince }
+}
+
+/** A refresh that is pending was sent too early to show what has just happened, so it does not count. */
+export const dueAt = (now: number): RefreshSchedule => ({ refreshAt: now, refreshingSince: undefined })
+
 export class Deadline {
   constructor(private requested = -Infinity, private reported = -Infinity, private reportedAt = -Infinity) {}
 

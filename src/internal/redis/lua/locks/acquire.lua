@@ -122,7 +122,7 @@ return function(claims, token, notAfter, ttlMillis, livenessMillis, wait, subscr
     for i, lock in ipairs(locks) do setLimit(lock, i - 1, claims[i].limit, formers) end
   end
   for _, lock in ipairs(locks) do
-    lock.free = freePermits(lock)
+    lock.free = grantablePermits(lock)
     isSettled = isSettled and not hasExpired(lock) and (lock.sweepAt == "0" or lock.free <= 0 or not isQueued(lock))
   end
   if not isSettled then

@@ -122,10 +122,11 @@ function hasExpired(lock)
   return lock.holder ~= "" and lock.held == 0 or lock.sweepAt ~= "0" and tonumber(lock.sweepAt) <= now
 end
 
+-- The permits that no lease has.
 function unusedPermits(lock) return lock.limit - lock.others - lock.held end
 
--- The permits for waiters and new callers. R42 (restart grace): there are none during a grace.
-function freePermits(lock) return graceUntil() > now and 0 or unusedPermits(lock) end
+-- Those of them that waiters and new callers may get now. R42 (restart grace): there are none during a grace.
+function grantablePermits(lock) return graceUntil() > now and 0 or unusedPermits(lock) end
 
 -- Reads the entry of a token that is in the order: kind, ends, number, permits, and the rest; or nothing.
 function readToken(lock, token)

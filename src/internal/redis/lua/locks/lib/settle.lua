@@ -169,7 +169,7 @@ function settleLock(lock, answered)
   if lock.sweepAt ~= "0" and tonumber(lock.sweepAt) <= now then steps, lock.isUnsettled = sweepOrder(lock) end
   -- Heartbeats must not cause more heartbeats.
   if graceUntil() > now and not answered then recheckHead(lock) end
-  local free = freePermits(lock)
+  local free = grantablePermits(lock)
   while free > 0 and lock.sweepAt ~= "0" do
     -- A leave has messages for its own reply, and `settleAll` sends those after a failure too.
     if events and callerInbox == "" then publishIfStopping(lock) end
@@ -178,7 +178,7 @@ function settleLock(lock, answered)
       -- R46 (evicted data): Redis has evicted the order, and with it all leases except that of the first holder.
       lock.sweepAt, lock.others = "0", 0
       writeLock(lock)
-      return freePermits(lock)
+      return grantablePermits(lock)
     elseif tonumber(score) >= LEASES then
       return free
     elseif steps == MAX_STEPS then
