@@ -7,7 +7,8 @@
 import * as Effect from "effect/Effect"
 import { BackendError, LockLostError } from "./DlockError.js"
 import { hasHashTag } from "./internal/port/key.js"
-import * as Failures from "./internal/redis/connection/failure.js"
+import { classify, needsOneSlot } from "./internal/redis/connection/classify.js"
+import * as Failures from "./internal/redis/connection/failures.js"
 import type { Client, Evaluating } from "./internal/redis/driver/clients.js"
 import { slotOf, tagOf } from "./internal/redis/driver/slots.js"
 import { lossMessage, wasLost } from "./internal/util/lossMessage.js"
@@ -108,11 +109,11 @@ export const write = (
       try {
         return await send(first)
       } catch (error) {
-        if (inSlot === undefined || !Failures.needsOneSlot(Failures.classify(error))) throw error
+        if (inSlot === undefined || !needsOneSlot(classify(error))) throw error
         return send(inSlot())
       }
     },
-    catch: (error) => new BackendError({ operation: "write", ...Failures.classify(error) })
+    catch: (error) => new BackendError({ operation: "write", ...classify(error) })
   })
   return Effect.flatMap(sent, (reply): Effect.Effect<unknown, LockLostError | BackendError> => {
     const [status, answer] = Array.isArray(reply) ? reply : []

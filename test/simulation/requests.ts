@@ -1,6 +1,6 @@
 /** Generates random requests: locks, permits, read and write locks, and several of these at once. */
 import type { LockAcquisitionError } from "../../src/DlockError.js"
-import { permitsMax } from "../../src/internal/api/options.js"
+import { permitsMax } from "../../src/internal/api/options/lock.js"
 import type { LeaseRequest } from "../../src/internal/lease/leaseEngine.js"
 import * as Key from "../../src/internal/port/key.js"
 import type { Claim, Target } from "../../src/internal/port/store.js"

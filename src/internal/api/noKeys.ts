@@ -4,7 +4,7 @@ import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import { identity } from "effect/Function"
 import type * as Lock from "../../Lock.js"
-import { finiteMillis } from "./options.js"
+import { finiteMillis } from "./options/durations.js"
 
 export const withoutKeys = (ttlMillis: number): Lock.MultiLock => ({
   keys: [],

@@ -10,8 +10,8 @@ import type { FlightInspection } from "../port/flightStore.js"
 import * as Key from "../port/key.js"
 import type { Inspection, Target } from "../port/store.js"
 import type { CronName, Name, Stores } from "../port/stores.js"
-import { withErrorsNamed } from "./errorNames.js"
-import * as Options from "./options.js"
+import * as OperationOptions from "./options/operations.js"
+import { withErrorsNamed } from "./reporting/errorNames.js"
 
 /** An invalid id has no cached outcome, so it is a programming error. */
 export const forget = (stores: Stores, id: string): Effect.Effect<void, BackendError> =>
@@ -38,7 +38,7 @@ export const inspect = <K extends Key.Kind>(
   Effect.flatMap(
     Effect.fromResult(Key.validate(key)),
     (key) => {
-      const kind = Options.kind(given ?? "lock", Key.kinds)
+      const kind = OperationOptions.kind(given ?? "lock", Key.kinds)
       // SAFETY: the result has the requested kind. Without one, K is `"lock"`, the default of its type.
       return Effect.map(look(stores, { kind, key }), (seen) => seen as Operations.Inspection<K>)
     }
@@ -112,7 +112,7 @@ export const list = (
   options: Operations.ListOptions
 ): Stream.Stream<Seen, BackendError> =>
   Stream.suspend(() => {
-    const { kinds, startsWith } = Options.decodeList(options)
+    const { kinds, startsWith } = OperationOptions.decodeList(options)
     const listed = new Set<string>()
     const isWanted = (name: Name | CronName): name is Name =>
       name.kind !== "cron" && name.key.startsWith(startsWith) && kinds.includes(name.kind) &&
@@ -148,8 +148,8 @@ export const revoke = (
   options: Operations.ReleaseOptions | undefined
 ): Effect.Effect<number, BackendError | InvalidKeyError> =>
   Effect.suspend(() => {
-    Options.kind(kind, Key.leaseKinds)
-    const only = Options.fencingToken(options)
+    OperationOptions.kind(kind, Key.leaseKinds)
+    const only = OperationOptions.fencingToken(options)
     return Effect.flatMap(Effect.fromResult(Key.validate(key)), (key) => {
       const target = { kind, key }
       // No grant has a fence below 1, and the store takes a range from 0 for all holders.

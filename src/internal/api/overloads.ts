@@ -3,8 +3,8 @@
  * They also record their call site.
  */
 import * as Effect from "effect/Effect"
-import type { CallSite } from "./callSite.js"
-import { callSite } from "./callSite.js"
+import type { CallSite } from "./reporting/callSite.js"
+import { callSite } from "./reporting/callSite.js"
 
 /** A class of a tag is both an effect and a function. */
 const isBody = (u: unknown): boolean => Effect.isEffect(u) || typeof u === "function"

@@ -1,8 +1,8 @@
 /** The cron jobs of one layer. */
 import * as Effect from "effect/Effect"
-import { withErrorsNamed } from "../api/errorNames.js"
+import { withErrorsNamed } from "../api/reporting/errorNames.js"
+import { publicOperation } from "../api/reporting/spans.js"
 import type { Env } from "../api/request.js"
-import { publicOperation } from "../api/spans.js"
 import { quoted } from "../diagnostics/log.js"
 import * as Key from "../port/key.js"
 import type { Page, Stores } from "../port/stores.js"

@@ -5,8 +5,10 @@ import * as Predicate from "effect/Predicate"
 import * as Result from "effect/Result"
 import type * as Lock from "../../Lock.js"
 import type { CronOptions } from "../../Singleton.js"
-import { refuseUnknown, unknownIn } from "../api/optionNames.js"
-import * as Options from "../api/options.js"
+import * as Durations from "../api/options/durations.js"
+import * as Input from "../api/options/input.js"
+import * as LockOptions from "../api/options/lock.js"
+import { refuseUnknown, unknownIn } from "../api/options/names.js"
 import { messageOf } from "../diagnostics/foreignErrors.js"
 import { inBackticks } from "../diagnostics/log.js"
 import { excerpt, inQuotes } from "../util/listed.js"
@@ -27,20 +29,20 @@ const cronOptions = {
 
 /** The key must be valid. */
 export const define = (key: string, expression: string, options: Partial<CronOptions> = {}): Definition => {
-  Options.checkObject(options, `{ maxRun: "1 hour", recover: false }`)
+  Input.checkObject(options, `{ maxRun: "1 hour", recover: false }`)
   refuseUnknown("cron", unknownIn(options, cronOptions), `Its options are ${inBackticks(Object.keys(cronOptions))}`)
   const { lockDelay, maxDelay = "1 hour", maxRun, metadata, recover, retry, timeZone = "UTC", ttl } = options
   if (maxRun === undefined || recover === undefined) throw missingOptions({ maxRun, recover })
   const lockOptions = { ttl, lockDelay, metadata, awaitRelease: true }
-  Options.decode(lockOptions, { ttlMillis: Infinity, delayMillis: 0 })
-  const maxDelayMillis = Options.maxDelayMillis(maxDelay)
+  LockOptions.decode(lockOptions, { ttlMillis: Infinity, delayMillis: 0 })
+  const maxDelayMillis = Durations.maxDelayMillis(maxDelay)
   return {
     key,
     ticks: parse(expression, zoneOf(timeZone)),
     schedule: [...expression.trim().split(/\s+/), timeZone].join(" "),
     maxDelayMillis,
-    maxRunMillis: Options.millisOrInfinity("maxRun", maxRun),
-    recovers: Options.flag("recover", recover),
+    maxRunMillis: Durations.millisOrInfinity("maxRun", maxRun),
+    recovers: Input.flag("recover", recover),
     retry: retry === undefined ? undefined : retryOf(retry, maxDelayMillis),
     lockOptions
   }
@@ -50,13 +52,13 @@ const retryOptions = { times: true, delay: true } satisfies Record<keyof NonNull
 
 const retryOf = (retry: NonNullable<CronOptions["retry"]>, maxDelayMillis: number): Plan["retry"] => {
   const example = `{ times: 5, delay: "1 minute" }`
-  if (!Predicate.isObject(retry)) throw Options.invalid("retry", `an object such as ${example}`, retry)
+  if (!Predicate.isObject(retry)) throw Input.invalid("retry", `an object such as ${example}`, retry)
   const unknown = unknownIn(retry, retryOptions).map((name) => `retry.${name}`)
   refuseUnknown("cron", unknown, `Write \`retry: ${example}\``)
-  const times = Options.count("retry.times", retry.times)
-  const delayMillis = Options.finiteMillis("retry.delay", retry.delay)
+  const times = Input.count("retry.times", retry.times)
+  const delayMillis = Durations.finiteMillis("retry.delay", retry.delay)
   if (delayMillis >= maxDelayMillis) {
-    throw Options.invalid("retry.delay", "shorter than `maxDelay`, after which no retry starts", retry.delay)
+    throw Input.invalid("retry.delay", "shorter than `maxDelay`, after which no retry starts", retry.delay)
   }
   return times === 0 ? undefined : { times, delayMillis }
 }
@@ -106,7 +108,7 @@ const zoneOf = (name: unknown): DateTime.TimeZone => {
     // Effect 3 takes "GMT" for the beginning of an offset.
     typeof name === "string" ? DateTime.zoneFromString(name.replace(/^GMT$/i, "UTC")) : Option.none(),
     () => {
-      const { message } = Options.invalid("timeZone", `the name of a time zone, such as "Europe/Berlin"`, name)
+      const { message } = Input.invalid("timeZone", `the name of a time zone, such as "Europe/Berlin"`, name)
       return new TypeError(message + adviceOnOffset(name))
     }
   )

@@ -1,9 +1,9 @@
 /** The part of a flight that would block its id in all processes if this one froze (R82, leftover work). */
-import { Work } from "../runtime/work.js"
+import { WaitGroup } from "../runtime/waitGroup.js"
 import type { FlightState } from "./flightMachine.js"
 
 /** The time in which this process leads or may lead. The engine adds the requests that end it. */
-export class FlightWork extends Work {
+export class FlightWork extends WaitGroup {
   private endLead: (() => void) | undefined
 
   /**

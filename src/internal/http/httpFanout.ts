@@ -17,13 +17,16 @@ import * as Scope from "effect/Scope"
 import type * as Dlock from "../../Dlock.js"
 import type { BackendError, FanoutError } from "../../DlockError.js"
 import type * as HttpFanout from "../../HttpFanout.js"
-import * as Options from "../api/options.js"
+import * as Durations from "../api/options/durations.js"
+import * as FanoutOptions from "../api/options/fanout.js"
+import * as Input from "../api/options/input.js"
 import { Dlock as Tag } from "../api/tag.js"
 import { defaultMaxRunMillis } from "../timing/limits.js"
 import { lazy } from "../util/values.js"
 import type { Limits } from "./body.js"
 import * as Cache from "./cache.js"
 import * as Client from "./client.js"
+import { headerNames, requestKey } from "./options.js"
 import { OwnWrites } from "./ownWrites.js"
 import * as Redaction from "./redaction.js"
 import * as Request from "./request.js"
@@ -60,29 +63,33 @@ const cacheHeaders = ["cache-control", "pragma"]
 const overheadBytes = 131_072
 
 /** Base64 turns three bytes into four. */
-const maxBodyBytesMax = (Options.payloadBytesMax - overheadBytes) / 4 * 3
+const maxBodyBytesMax = (FanoutOptions.payloadBytesMax - overheadBytes) / 4 * 3
 
 const decode = <Req>(options: HttpFanout.Options<Req>): HttpSettings<Req> => {
   const { identity, ignore = [], keep, key, maxRun, onBackendError = "run", ttl, vary } = options
-  const maxBytes = Options.payloadBytes("maxBodyBytes", options.maxBodyBytes ?? defaults.maxBodyBytes, maxBodyBytesMax)
-  const maxMillis = Options.finiteMillis("maxBodyTime", options.maxBodyTime ?? defaults.maxBodyTime)
+  const maxBytes = FanoutOptions.payloadBytes(
+    "maxBodyBytes",
+    options.maxBodyBytes ?? defaults.maxBodyBytes,
+    maxBodyBytesMax
+  )
+  const maxMillis = Durations.finiteMillis("maxBodyTime", options.maxBodyTime ?? defaults.maxBodyTime)
   const maxPayloadBytes = Math.ceil(maxBytes / 3) * 4 + overheadBytes
   const fanout = { ttl, maxRun, onBackendError, maxPayloadBytes, ...maxRun === undefined && { orphanMillis } }
   // This refuses invalid options now, and not at the first request.
-  const { maxRunMillis } = Options.decodeFanout(fanout, {
+  const { maxRunMillis } = FanoutOptions.decode(fanout, {
     ttlMillis: maxMillis,
     maxPayloadBytes,
     maxRunMillis: defaultMaxRunMillis
   })
   if (identity !== undefined && (typeof identity !== "string" || identity === "")) {
-    throw Options.invalid("identity", "a string that is not empty", identity)
+    throw Input.invalid("identity", "a string that is not empty", identity)
   }
-  const keepMillis = Options.cacheMillis("keep", keep)
-  const byKey = Options.requestKey("key", key)
-  const ignored = [...Options.headerNames("ignore", ignore), ...keepMillis > 0 ? cacheHeaders : []]
+  const keepMillis = Durations.cacheMillis("keep", keep)
+  const byKey = requestKey("key", key)
+  const ignored = [...headerNames("ignore", ignore), ...keepMillis > 0 ? cacheHeaders : []]
   return {
     identity,
-    ignored: Request.ignoring(ignored, vary === undefined ? undefined : Options.headerNames("vary", vary)),
+    ignored: Request.ignoring(ignored, vary === undefined ? undefined : headerNames("vary", vary)),
     key: byKey,
     limits: { maxBytes, maxTime: Duration.millis(maxMillis) },
     maxRunMillis,
@@ -149,7 +156,7 @@ export const layer = (
     const settings = decode(options)
     const { onBackendError } = settings.fanout
     if (onBackendError !== "run") {
-      throw Options.invalid("onBackendError", `"run" in \`HttpFanout.layer\``, onBackendError)
+      throw Input.invalid("onBackendError", `"run" in \`HttpFanout.layer\``, onBackendError)
     }
     const client = yield* wrap(yield* HttpClient.HttpClient, settings, yield* Effect.context<never>())
     // SAFETY: with `onBackendError: "run"` only the errors of a client come.

@@ -4,7 +4,7 @@ import type { BackendError } from "../../DlockError.js"
 import { defined } from "../diagnostics/assert.js"
 import type { Failed, LeaveItem, Left } from "../port/store.js"
 import type { Stores } from "../port/stores.js"
-import type { Work } from "../runtime/work.js"
+import type { WaitGroup } from "../runtime/waitGroup.js"
 import type { RetriedRequest, RetryQueue } from "../timing/retryQueue.js"
 import { confirmEach } from "../timing/retryQueue.js"
 import type { Ballot } from "./ballot.js"
@@ -24,7 +24,7 @@ export class MemberLeaves {
   constructor(readonly members: Members, readonly retryQueue: RetryQueue) {}
 
   /** Removes a token from one member, in the background. The member may get it again under another name. */
-  leaveMember(ballot: Ballot, member: number, work?: Work): void {
+  leaveMember(ballot: Ballot, member: number, work?: WaitGroup): void {
     const token = ballot.nameAt(member)
     if (token === undefined) return
     ballot.forgetName(member)

@@ -8,7 +8,7 @@ import { AsyncResource } from "node:async_hooks"
 import { messageOf } from "../diagnostics/foreignErrors.js"
 import type { LogLimit } from "../diagnostics/logLimit.js"
 import { inQuotes } from "../util/listed.js"
-import { Work } from "./work.js"
+import { WaitGroup } from "./waitGroup.js"
 
 /** Only a layer with `waitUntil` has one. */
 export interface Platform {
@@ -17,14 +17,14 @@ export interface Platform {
 }
 
 /** The background work of one call. Create it in the call's async context, by which the platform finds the request. */
-export class Leftovers extends Work {
+export class Leftovers extends WaitGroup {
   /** A call can end in another context: that of a reply to another call, or of whoever has aborted it. */
   private readonly resource = new AsyncResource("effect-dlock")
 
   constructor(
     private readonly platform: Platform,
     /** The shared job that has made the call. */
-    private readonly job: { adopt(work: Work): void } | undefined
+    private readonly job: { addLeftovers(work: WaitGroup): void } | undefined
   ) {
     super()
   }
@@ -32,7 +32,7 @@ export class Leftovers extends Work {
   /** Run it just before the call returns. */
   readonly report: Effect.Effect<void> = Effect.withFiber((fiber) => {
     if (!this.isUnderWay) return Effect.void
-    this.job?.adopt(this)
+    this.job?.addLeftovers(this)
     const start = Edition.starter<never>(fiber)
     try {
       const result = this.resource.runInAsyncScope(this.platform.waitUntil, undefined, this.ended())

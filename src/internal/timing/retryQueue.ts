@@ -14,7 +14,7 @@ import { logIfDefect } from "../diagnostics/defects.js"
 import type { Failed } from "../port/store.js"
 import { detached } from "../runtime/background.js"
 import { makeFork } from "../runtime/fibers.js"
-import type { Work } from "../runtime/work.js"
+import type { WaitGroup } from "../runtime/waitGroup.js"
 import { monotonic } from "./clock.js"
 import { closeWithin, retryDelayMillis, retryDelayMillisMax } from "./limits.js"
 
@@ -52,7 +52,7 @@ export class RetryQueue {
    * Sends the request in the background. It is sent before this returns, so before any later request. Its first attempt
    * becomes part of `work`.
    */
-  later(request: RetriedRequest, work?: Work): void {
+  later(request: RetriedRequest, work?: WaitGroup): void {
     const attempt = this.send(this.now(request))
     work?.addFiber(attempt)
   }

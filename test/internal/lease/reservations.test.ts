@@ -9,7 +9,7 @@ import * as Option from "effect/Option"
 import * as SubscriptionRef from "effect/SubscriptionRef"
 import * as TestClock from "effect/testing/TestClock"
 import { BackendError } from "../../../src/DlockError.js"
-import * as Options from "../../../src/internal/api/options.js"
+import * as LockOptions from "../../../src/internal/api/options/lock.js"
 import * as Singleton from "../../../src/internal/api/singleton/singleton.js"
 import { releaseForTicket } from "../../../src/internal/lease/reservations.js"
 import type { Leader, Options as StandOptions } from "../../../src/Singleton.js"
@@ -22,7 +22,7 @@ const heldFor = (remainingMillis: number) => [{ _tag: "Held" as const, remaining
 /** Starts singletons. Their job ends when the test says so. */
 const standing = Effect.gen(function*() {
   const hands = yield* setup
-  const defaults = Options.decode(undefined, { ttlMillis, delayMillis: 0 })
+  const defaults = LockOptions.decode(undefined, { ttlMillis, delayMillis: 0 })
   const ends = yield* Deferred.make<string>()
   let runs = 0
   const job = Effect.andThen(Effect.sync(() => runs++), Deferred.await(ends))

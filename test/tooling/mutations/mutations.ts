@@ -385,7 +385,7 @@ export const mutations: ReadonlyArray<Mutation> = [
   {
     name: "a lost scoped lock stops nothing",
     rule: "R83",
-    file: "src/internal/api/scopedHold.ts",
+    file: "src/internal/api/guarding/scopedHold.ts",
     find: "engine.watch(lease, () => this.#onToldToStop())",
     replace: "engine.watch(lease, () => this.#warn())"
   },

@@ -1,8 +1,10 @@
 /** Checks the options of a leader. No retry can cure an invalid one, so it throws a `TypeError`. */
 import type * as Singleton from "../../../Singleton.js"
 import { inBackticks } from "../../diagnostics/log.js"
-import { refuseUnknown, unknownIn } from "../optionNames.js"
-import * as Options from "../options.js"
+import * as Durations from "../options/durations.js"
+import * as Input from "../options/input.js"
+import * as LockOptions from "../options/lock.js"
+import { refuseUnknown, unknownIn } from "../options/names.js"
 
 export interface Pace {
   readonly everyMillis: number
@@ -29,12 +31,12 @@ const lockOptions = { wait: true, reentrant: true, renew: true, maxHold: true }
 
 /** The key must be valid. */
 export const planOf = (operation: keyof typeof optionsOf, key: string, given: Singleton.LeaderOptions = {}): Plan => {
-  Options.checkObject(given, `{ every: "1 second", maxRun: "30 seconds" }`)
+  Input.checkObject(given, `{ every: "1 second", maxRun: "30 seconds" }`)
   const known = optionsOf[operation]
   const unknown = unknownIn(given, operation === "leader" ? known : { ...known, ...lockOptions })
   refuseUnknown(operation, unknown, `Its options are ${inBackticks(Object.keys(known))}`)
-  const { waitMillis } = Options.decode(given, { ttlMillis: Infinity, delayMillis: 0 })
-  const holdMillis = Options.holdMillis(given.hold)
+  const { waitMillis } = LockOptions.decode(given, { ttlMillis: Infinity, delayMillis: 0 })
+  const holdMillis = Durations.holdMillis(given.hold)
   return { key, options: given, waitsForever: waitMillis === Infinity, holdMillis, pace: paceOf(given) }
 }
 
@@ -52,5 +54,8 @@ const paceOf = ({ every, maxRun }: Singleton.LeaderOptions): Pace | undefined =>
         `such as "30 seconds". With Infinity, a round that hangs keeps the key from all other processes`
     )
   }
-  return { everyMillis: Options.finiteMillis("every", every), maxRunMillis: Options.millisOrInfinity("maxRun", maxRun) }
+  return {
+    everyMillis: Durations.finiteMillis("every", every),
+    maxRunMillis: Durations.millisOrInfinity("maxRun", maxRun)
+  }
 }

@@ -8,7 +8,7 @@ import { defined } from "../../diagnostics/assert.js"
 import { stacklessError } from "../../port/errors.js"
 import * as Limits from "../../timing/limits.js"
 import { sendPlain } from "../connection/call.js"
-import * as Failures from "../connection/failure.js"
+import { isForbidden, isNoCluster, isOccupied, slotUnassigned } from "../connection/classify.js"
 import * as Link from "../connection/link.js"
 import type { Address, Client, ClusterAccess, Connection, Endpoint } from "../driver/driver.js"
 import type { NatMap } from "../driver/natMap.js"
@@ -41,12 +41,12 @@ const read = ({ options }: Client, reply: unknown): Topology | undefined => {
 }
 
 /** A socket is checked only once, so a server that can answer later must get a new one. */
-const ifOccupied = (error: unknown): Error | undefined => Failures.isOccupied(error) ? error : undefined
+const ifOccupied = (error: unknown): Error | undefined => isOccupied(error) ? error : undefined
 
 /** Judges a server that has refused to report its map. If nothing speaks against it, it is used anyway. */
 const objectionAfter = async (refusal: unknown, client: Client): Promise<Error | undefined> => {
-  if (Failures.isNoCluster(refusal)) return objections.Foreign
-  if (!Failures.isForbidden(refusal)) return ifOccupied(refusal)
+  if (isNoCluster(refusal)) return objections.Foreign
+  if (!isForbidden(refusal)) return ifOccupied(refusal)
   return client.info().then((info) => Servers.isStandalone(info) ? objections.Foreign : undefined, ifOccupied)
 }
 
@@ -63,7 +63,7 @@ const checkedAgainst = (connection: Connection, last: () => Known | undefined): 
   const onError = async (error: unknown): Promise<Error | undefined> => {
     if (last() !== undefined) return objectionAfter(error, client)
     // Before the first map this is a mistake in the configuration, and calls should say so.
-    return Failures.isNoCluster(error) ? error : undefined
+    return isNoCluster(error) ? error : undefined
   }
   return { ...connection, whyStranger: () => query(client).then(onReply, onError) }
 }
@@ -80,7 +80,7 @@ const ask = (link: Link.Link, client: Client): Effect.Effect<Topology, BackendEr
       const map = read(client, reply)
       if (map !== undefined && standingOf(map, undefined) === "Member") return Effect.succeed(map)
       if (map !== undefined) link.leaveServer(objections.Empty)
-      return Effect.fail(new BackendError({ operation: "cluster", ...Failures.slotUnassigned }))
+      return Effect.fail(new BackendError({ operation: "cluster", ...slotUnassigned }))
     }
   })
 

@@ -8,7 +8,7 @@ import type * as Scope from "effect/Scope"
 import type { BackendError } from "../../../DlockError.js"
 import * as Key from "../../port/key.js"
 import type { Stores } from "../../port/stores.js"
-import * as Failures from "../connection/failure.js"
+import { needsOneSlot } from "../connection/classify.js"
 import * as RedisStore from "../redisStore.js"
 import type { Servers } from "./clusterStore.js"
 import { ClusterStore, slotsFor } from "./clusterStore.js"
@@ -33,7 +33,7 @@ export const make = (options: RedisStore.Options): Effect.Effect<Stores, never, 
     (...args: Args) =>
       server.needsOneSlot
         ? perSlot(...args)
-        : Effect.catchIf(batched(...args), Failures.needsOneSlot, () => perSlot(...args))
+        : Effect.catchIf(batched(...args), needsOneSlot, () => perSlot(...args))
     const [acquire, leave] = [withFallback(store.acquire, split.acquire), withFallback(store.leave, split.leave)]
     /** For a request whose keys have nothing to do with each other. */
     const byHashTag: typeof withFallback = (batched, perSlot) => (...args) =>

@@ -4,7 +4,7 @@ import * as Effect from "effect/Effect"
 import { BackendError } from "../../../DlockError.js"
 import * as Errors from "../../port/errors.js"
 import type { Client } from "../driver/driver.js"
-import type { Failure } from "./failure.js"
+import type { Failure } from "./classify.js"
 import type * as Transfers from "./transfers.js"
 
 /** One attempt at a call, ready for the driver. */

@@ -2,8 +2,10 @@
 import { stacklessError } from "../../port/errors.js"
 import type { Client } from "../driver/driver.js"
 import { addressOf } from "../driver/driver.js"
-import type { Failure } from "./failure.js"
-import * as Failures from "./failure.js"
+import { isRefusal } from "./classify.js"
+import type { Failure } from "./classify.js"
+import { explain } from "./errorText.js"
+import * as Failures from "./failures.js"
 
 const unreachable = (message: string, cause?: Error): Failure & { readonly cause: Error } => ({
   reason: "Unreachable",
@@ -27,7 +29,7 @@ export const unverified = (client: Client, why: string) =>
 
 /** R69 (cluster membership). If the server has refused to say, calls fail at once with its words. */
 export const stranger = (client: Client, why: Error): Failure =>
-  Failures.isRefusal(why) ? Failures.cannotConnect(client, why, true) : unverified(client, why.message)
+  isRefusal(why) ? Failures.cannotConnect(client, why, true) : unverified(client, why.message)
 
 /**
  * The client makes no further attempt to connect. Its last error is only the cause, because it says nothing about the
@@ -37,5 +39,5 @@ export const gaveUp = (client: Client, last: unknown): Failure =>
   unreachable(
     `the client for Redis at ${addressOf(client)} has given up reconnecting, or has been closed. Connect it again, ` +
       "and give it a retry strategy that never gives up",
-    stacklessError(Failures.explain(last))
+    stacklessError(explain(last))
   )

@@ -16,9 +16,11 @@ import type { Client, Connection, Purpose } from "../driver/driver.js"
 import * as Driver from "../driver/driver.js"
 import { listen } from "../driver/events.js"
 import type { Server } from "../driver/server.js"
+import { hasNoAddress, isNoPrimary, isWrongPassword } from "./classify.js"
+import type { Failure } from "./classify.js"
 import * as Distrust from "./distrust.js"
-import type { Failure } from "./failure.js"
-import * as Failures from "./failure.js"
+import { explain } from "./errorText.js"
+import * as Failures from "./failures.js"
 import type { HeldReply, SocketView } from "./socket.js"
 import { Socket } from "./socket.js"
 import type { SocketEvent } from "./socketMachine.js"
@@ -185,7 +187,7 @@ export class Gate {
   private readonly onError = (error: Error): void => {
     this.current.lastError = error
     // The driver has no address to connect to, so no `close` event will follow.
-    if (Failures.hasNoAddress(error)) this.markDown(Failures.cannotConnect(this.client, error, false))
+    if (hasNoAddress(error)) this.markDown(Failures.cannotConnect(this.client, error, false))
   }
 
   // ------------------------------------------------------------------------------------------------------ verification
@@ -208,7 +210,7 @@ export class Gate {
     client.policy?.onVerifying(now(), Duration.toMillis(commandTimeout))
     // Without the ready check, ioredis 5 is ready before `AUTH` has answered. If that fails, it closes the socket.
     const earlierError = current.lastError
-    const isRejected = () => current.lastError !== earlierError && Failures.isWrongPassword(current.lastError)
+    const isRejected = () => current.lastError !== earlierError && isWrongPassword(current.lastError)
     const subject: Subject = {
       client,
       database,
@@ -328,8 +330,8 @@ export class Gate {
    * Always false for a client that cannot be replaced, and for a server of a cluster.
    */
   isRefusedBy(error: unknown): boolean {
-    if (!this.needsPrimary || !Failures.isNoPrimary(error)) return false
-    this.leaveServer(stacklessError(Failures.explain(error)))
+    if (!this.needsPrimary || !isNoPrimary(error)) return false
+    this.leaveServer(stacklessError(explain(error)))
     return true
   }
 

@@ -2,7 +2,7 @@
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import * as Failures from "./failure.js"
+import { isForbidden, isRefusal, isSlotNotServed } from "./classify.js"
 
 /** The key never outlasts a script. On a cluster, `hashTag` selects the server. */
 export const probeKeyOf = (prefix: string, hashTag = "0"): string => `${prefix}:probe:{${hashTag}}`
@@ -18,11 +18,11 @@ export const sendWithKey = <A>(
   if (key === undefined) return send([])
   const keyed = send([key])
   return keyed.catch((error: unknown) => {
-    if (Failures.isForbidden(error)) return send([])
-    if (!Failures.isSlotNotServed(error)) return keyed
+    if (isForbidden(error)) return send([])
+    if (!isSlotNotServed(error)) return keyed
     const keyless = send([])
     // If the server insists on a key, the caller needs to know that this one belongs elsewhere.
-    return keyless.catch((second: unknown) => Failures.isRefusal(second) ? keyed : keyless)
+    return keyless.catch((second: unknown) => isRefusal(second) ? keyed : keyless)
   })
 }
 

@@ -9,9 +9,10 @@ import type { Client, Connection } from "../driver/driver.js"
 import { databaseOf } from "../driver/driver.js"
 import type { Server } from "../driver/server.js"
 import * as Servers from "../driver/server.js"
+import { classify, isOccupied } from "./classify.js"
+import type { Failure } from "./classify.js"
 import * as Distrust from "./distrust.js"
-import type { Failure } from "./failure.js"
-import * as Failures from "./failure.js"
+import * as Failures from "./failures.js"
 import * as Tags from "./tags.js"
 
 export interface Subject {
@@ -91,7 +92,7 @@ const identify: Check = ({ client, hasEnded, needsPrimary, now, onServer, prefix
   let refusal: unknown
   const onReply = (server: Server | undefined, failure?: Failure): void => {
     if (failure !== undefined) return done({ _tag: "OtherData", failure })
-    if (Failures.isOccupied(refusal)) return done({ _tag: "Failed", failure: Failures.classify(refusal), sentAt })
+    if (isOccupied(refusal)) return done({ _tag: "Failed", failure: classify(refusal), sentAt })
     if (server?.isSentinel) return done({ _tag: "Failed", failure: Failures.atSentinel, sentAt })
     if (needsPrimary && server?.isReplica) return done({ _tag: "Replica", server })
     if (!hasEnded()) onServer(server, sentAt)
@@ -120,6 +121,6 @@ const select: Check = ({ client, database, now }, done) => {
   const fail = (refusal: Failure) => done({ _tag: "Failed", failure: Failures.cannotSelect(database, refusal), sentAt })
   client.select(database).then(
     (reply) => reply === "OK" ? done() : fail(Failures.unreadable("SELECT", reply)),
-    (error: unknown) => fail(Failures.classify(error))
+    (error: unknown) => fail(classify(error))
   )
 }

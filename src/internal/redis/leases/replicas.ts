@@ -12,7 +12,7 @@ import type { Stores } from "../../port/stores.js"
 import { detached } from "../../runtime/background.js"
 import { currentFiber } from "../../runtime/fibers.js"
 import { sendPlain } from "../connection/call.js"
-import { isRedirection } from "../connection/failure.js"
+import { isRedirection } from "../connection/classify.js"
 import * as Link from "../connection/link.js"
 import type { Connection } from "../driver/driver.js"
 

@@ -3,7 +3,9 @@ import * as Edition from "#edition"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import { ownLine } from "../../diagnostics/log.js"
-import * as Failures from "../connection/failure.js"
+import { isSlotNotServed } from "../connection/classify.js"
+import { explain } from "../connection/errorText.js"
+import * as Failures from "../connection/failures.js"
 import { sendWithKey } from "../connection/probeKey.js"
 import type { Client } from "../driver/driver.js"
 import { addressOf } from "../driver/driver.js"
@@ -29,7 +31,7 @@ export const untilResponsive = async (
   for (let times = 0; times < 2; times++) {
     await sendWithKey(key, (keys) => evaluate("return 1", keys)).catch((error: unknown) => {
       // The connections for messages and for the slots of a cluster lead to any server. A redirection is its answer.
-      if (!Failures.isSlotNotServed(error)) throw error
+      if (!isSlotNotServed(error)) throw error
     })
   }
 }
@@ -51,7 +53,7 @@ export const logStateChanges = (client: Client, name: string, fiber: Edition.Any
     const what = worked ? "Lost the connection to Redis" : "Cannot connect to Redis"
     log(Effect.logWarning(`${what} at ${addressOf(client)}: ${why}. Trying again until it works`))
   }
-  client.on("error", (error) => down(Failures.explain(error) + (worked ? "" : Failures.certificateHint(client, error))))
+  client.on("error", (error) => down(explain(error) + (worked ? "" : Failures.certificateHint(client, error))))
   client.on("reconnecting", () => {
     if (!worked || wasClosed) down("it was closed")
     wasClosed = true

@@ -2,8 +2,9 @@
 import * as Result from "effect/Result"
 import { recordCommand } from "../../diagnostics/telemetry.js"
 import type { Call, Command } from "../connection/call.js"
-import type { Failure } from "../connection/failure.js"
-import * as Failures from "../connection/failure.js"
+import { mayBeForOneKey, refusedItem } from "../connection/classify.js"
+import type { Failure } from "../connection/classify.js"
+import * as Failures from "../connection/failures.js"
 import { toWhole } from "../lua/script.js"
 import type { BatchKind, BatchReply } from "./batch.js"
 import { Batch, batchScripts, readBatchReply, resendAlone, succeeded } from "./batch.js"
@@ -145,7 +146,7 @@ export class BatchCall implements Call {
     const code = toWhole(answer)
     if (code === succeeded && request.success) return member.answer(request.success(serverMicros), serverMillis)
     if (code === resendAlone) return this.owner.sendAlone(member)
-    if (typeof answer === "string") return member.fail(Failures.refusedItem(batchScripts[this.owner.kind], answer))
+    if (typeof answer === "string") return member.fail(refusedItem(batchScripts[this.owner.kind], answer))
     const reply = request.script.decode(answer)
     if (Result.isFailure(reply)) member.fail(Failures.unreadable(request.script.name, answer))
     else member.answer(reply.success[1], serverMillis)
@@ -154,7 +155,7 @@ export class BatchCall implements Call {
   onFailure(failure: Failure): void {
     this.server.onFailure(failure)
     // A key that the server refuses must fail only its own request.
-    if (Failures.mayBeForOneKey(failure)) this.split()
+    if (mayBeForOneKey(failure)) this.split()
     else this.end((member) => member.fail(failure))
   }
 

@@ -1,7 +1,7 @@
 /** What the process knows about the server that runs its scripts, and the commands that follow from that. */
 import type { Command } from "../connection/call.js"
-import type { Failure } from "../connection/failure.js"
-import * as Failures from "../connection/failure.js"
+import { needsOneSlot, slotUnassigned } from "../connection/classify.js"
+import type { Failure } from "../connection/classify.js"
 import * as Tags from "../connection/tags.js"
 import type { Client } from "../driver/driver.js"
 import { keyOn } from "../driver/driver.js"
@@ -90,7 +90,7 @@ export class ScriptServer {
   }
 
   onFailure(failure: Failure): void {
-    this.hasRefusedSlots ||= Failures.needsOneSlot(failure)
+    this.hasRefusedSlots ||= needsOneSlot(failure)
   }
 
   /**
@@ -119,7 +119,7 @@ export class ScriptServer {
       recoversFrom: this.forgetScriptsIfMissing,
       send: clientOfServer === undefined ? send : (cluster, tag) => {
         const server = clientOfServer()
-        if (server === undefined) return Promise.reject(Failures.slotUnassigned.cause)
+        if (server === undefined) return Promise.reject(slotUnassigned.cause)
         return send(server, tag, keys.map((key) => keyOn(server, cluster, key)))
       }
     }

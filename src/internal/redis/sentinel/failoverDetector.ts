@@ -11,7 +11,7 @@ import type * as Scope from "effect/Scope"
 import { logWarning } from "../../diagnostics/log.js"
 import { currentFiber, startAfter } from "../../runtime/fibers.js"
 import { silentMillis } from "../../timing/limits.js"
-import * as Failures from "../connection/failure.js"
+import { explain } from "../connection/errorText.js"
 import type { Client, ClientOptions } from "../driver/clients.js"
 import type * as Driver from "../driver/driver.js"
 import { listen } from "../driver/events.js"
@@ -198,7 +198,7 @@ export class FailoverDetector {
     if (this.hasWarned || this.options.name !== "commands") return
     this.hasWarned = true
     this.start(logWarning(
-      `Cannot subscribe to a sentinel, so the library polls it for failovers: ${Failures.explain(error)}. Grant its ` +
+      `Cannot subscribe to a sentinel, so the library polls it for failovers: ${explain(error)}. Grant its ` +
         "user `+subscribe` and `&+switch-master`"
     ))
   }

@@ -7,7 +7,7 @@
 import * as Edition from "#edition"
 import * as Effect from "effect/Effect"
 import { startAfter } from "../../runtime/fibers.js"
-import * as Failures from "../connection/failure.js"
+import { isRefusal } from "../connection/classify.js"
 import type { Client, ClientOptions } from "../driver/clients.js"
 import type { Address } from "../driver/driver.js"
 import { translate } from "../driver/natMap.js"
@@ -122,7 +122,7 @@ export class SentinelWatch {
     const subscribe = attempt(() => sentinel.subscribe("+switch-master"))
     this.doubt()
     return regularly(Effect.flatMap(subscribe, () => this.isDoubted ? askBeside : Effect.void)).pipe(
-      Effect.catchIf(Failures.isRefusal, (error) => {
+      Effect.catchIf(isRefusal, (error) => {
         this.options.onRefusal(error)
         return regularly(this.ask(sentinel))
       }),

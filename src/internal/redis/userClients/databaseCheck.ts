@@ -1,7 +1,8 @@
 /** Keeps the connections of a caller's client in one database (R53, verified replacements). */
+import { isDenied } from "../connection/classify.js"
+import type { Failure } from "../connection/classify.js"
 import * as Distrust from "../connection/distrust.js"
-import type { Failure } from "../connection/failure.js"
-import * as Failures from "../connection/failure.js"
+import { explain } from "../connection/errorText.js"
 import { probeKeyOf } from "../connection/probeKey.js"
 import * as Tags from "../connection/tags.js"
 import type { Client } from "../driver/driver.js"
@@ -78,11 +79,11 @@ export class RecordedDatabaseCheck extends DatabaseCheck {
 
   override async ofReplacement(prefix: string): Promise<Failure | undefined> {
     const { client, recorded, database = recorded } = this
-    const refused = (error: unknown) => Distrust.unverified(client, `Redis refuses it: ${Failures.explain(error)}`)
+    const refused = (error: unknown) => Distrust.unverified(client, `Redis refuses it: ${explain(error)}`)
     // ioredis continues in database 0 if the server refuses the `SELECT` of its handshake.
     if (database !== recorded) return this.moveTo(database).then(() => undefined, refused)
     // The program may have logged its client in by hand.
-    return this.echo(prefix).then(() => undefined, (error) => Failures.isDenied(error) ? refused(error) : undefined)
+    return this.echo(prefix).then(() => undefined, (error) => isDenied(error) ? refused(error) : undefined)
   }
 
   protected override async find(prefix: string): Promise<Found> {

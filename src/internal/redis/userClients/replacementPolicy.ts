@@ -2,8 +2,8 @@
  * Runs replacementMachine.ts for a caller's client: turns what the gate and the adapter report into its events, and
  * keeps the times and texts that go with them.
  */
+import type { Failure } from "../connection/classify.js"
 import * as Distrust from "../connection/distrust.js"
-import type { Failure } from "../connection/failure.js"
 import { probeKeyOf } from "../connection/probeKey.js"
 import type { Client, Policy } from "../driver/driver.js"
 import type { Server } from "../driver/server.js"

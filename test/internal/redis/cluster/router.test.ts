@@ -6,8 +6,9 @@ import * as Fiber from "effect/Fiber"
 import * as TestClock from "effect/testing/TestClock"
 import { BackendError } from "../../../../src/DlockError.js"
 import { Router } from "../../../../src/internal/redis/cluster/router.js"
-import type { Failure } from "../../../../src/internal/redis/connection/failure.js"
-import { classify, layerClosed, slotUnassigned } from "../../../../src/internal/redis/connection/failure.js"
+import { classify, slotUnassigned } from "../../../../src/internal/redis/connection/classify.js"
+import type { Failure } from "../../../../src/internal/redis/connection/classify.js"
+import { layerClosed } from "../../../../src/internal/redis/connection/failures.js"
 import { playStore } from "../playedLink.js"
 
 class OneStore extends Router {

@@ -2,9 +2,9 @@
 import * as Edition from "#edition"
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
-import { BackendError } from "../../DlockError.js"
-import { metrics } from "../diagnostics/telemetry.js"
-import { amend } from "../port/errors.js"
+import { BackendError } from "../../../DlockError.js"
+import { metrics } from "../../diagnostics/telemetry.js"
+import { amend } from "../../port/errors.js"
 import { showFrames } from "./callSite.js"
 
 /** Marks an error that is neither renamed nor counted again. It is a property, because Effect 3 wraps errors in proxies. */

@@ -1,7 +1,7 @@
 /** Follows the fiber that holds scoped locks to its end, and on to the caller of a race that it wins (R83, scoped locks). */
 import * as Edition from "#edition"
 import * as Effect from "effect/Effect"
-import type { ScopeAbilities } from "../runtime/assumptions.js"
+import type { ScopeAbilities } from "../../runtime/assumptions.js"
 
 /** A scoped lock of that fiber. */
 export interface Held {

@@ -5,14 +5,13 @@
 import * as Edition from "#edition"
 import type * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
-import { quoted } from "../diagnostics/log.js"
-import { isHeldInProcess } from "../lease/heldKeys.js"
-import type { Claim } from "../port/store.js"
-import { overrunMillis } from "../timing/limits.js"
-import type { BoundLease } from "./holds/holds.js"
-import * as Holds from "./holds/holds.js"
-import type { Env } from "./request.js"
-import { refusalOf } from "./spans.js"
+import { quoted } from "../../diagnostics/log.js"
+import { isHeldInProcess } from "../../lease/heldKeys.js"
+import type { Claim } from "../../port/store.js"
+import { overrunMillis } from "../../timing/limits.js"
+import type { BoundLease } from "../holds/holds.js"
+import * as Holds from "../holds/holds.js"
+import { refusalOf } from "../reporting/spans.js"
 
 const ownScope =
   "Put `Effect.scoped` around that work, inside any fork or finalizer, or use `withLock` or `withPermits`"
@@ -58,7 +57,7 @@ const oneScopeEach = "Give each attempt its own `Effect.scoped`"
  */
 export const explainOwnScope = (
   fiber: Edition.AnyFiber,
-  { engine, realm }: Env,
+  { engine, realm }: BoundLease["env"],
   claims: ReadonlyArray<Claim>,
   cause: Cause.Cause<unknown>
 ): Effect.Effect<void> => {

@@ -10,9 +10,9 @@ import * as Edition from "#edition"
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
-import { MultiLockError } from "../../DlockError.js"
-import { isDlockError } from "../diagnostics/ownErrors.js"
-import { lazy } from "../util/values.js"
+import { MultiLockError } from "../../../DlockError.js"
+import { isDlockError } from "../../diagnostics/ownErrors.js"
+import { lazy } from "../../util/values.js"
 
 /** The runtime formats `stack` only when it is read. */
 export interface CallSite {

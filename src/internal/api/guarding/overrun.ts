@@ -1,13 +1,13 @@
 /** Warns of work that goes on after it should have stopped (G99, a lock outlasts its work). */
 import type * as Edition from "#edition"
 import * as Effect from "effect/Effect"
-import { logWarning, quoted } from "../diagnostics/log.js"
-import { isLost, lossDetails } from "../lease/leaseMachine.js"
-import type { LiveLease } from "../lease/leaseScheduler.js"
-import { startAfter } from "../runtime/fibers.js"
-import { overrunMillis } from "../timing/limits.js"
-import { ttlIs } from "../util/evidence.js"
-import type { BoundLease } from "./holds/holdIndex.js"
+import { logWarning, quoted } from "../../diagnostics/log.js"
+import { isLost, lossDetails } from "../../lease/leaseMachine.js"
+import type { LiveLease } from "../../lease/leaseScheduler.js"
+import { startAfter } from "../../runtime/fibers.js"
+import { overrunMillis } from "../../timing/limits.js"
+import { ttlIs } from "../../util/evidence.js"
+import type { BoundLease } from "../holds/holdIndex.js"
 
 /** The last warning about each lease, which can guard many effects. */
 const warned = new WeakMap<LiveLease, string>()

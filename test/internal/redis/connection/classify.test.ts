@@ -4,12 +4,8 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as fs from "node:fs"
 import { inspect } from "node:util"
-import {
-  classify,
-  explain,
-  isRetryableInCluster,
-  needsOneSlot
-} from "../../../../src/internal/redis/connection/failure.js"
+import { classify, isRetryableInCluster, needsOneSlot } from "../../../../src/internal/redis/connection/classify.js"
+import { explain } from "../../../../src/internal/redis/connection/errorText.js"
 import * as Generated from "../../../../src/internal/redis/lua/generated.js"
 import { inboxOf } from "../../../../src/internal/redis/redisStore.js"
 import { makeSecret } from "../../../../src/internal/util/tokens.js"

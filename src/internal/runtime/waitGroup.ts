@@ -1,7 +1,7 @@
 /** Counts background work that is under way, so that its end can be awaited. */
 import type * as Edition from "#edition"
 
-export class Work {
+export class WaitGroup {
   private count = 0
   private readonly waiters: Array<() => void> = []
 
@@ -20,7 +20,7 @@ export class Work {
     fiber.addObserver(this.begin())
   }
 
-  include(other: Work): void {
+  include(other: WaitGroup): void {
     if (other.isUnderWay) void other.ended().then(this.begin())
   }
 

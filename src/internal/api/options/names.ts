@@ -1,5 +1,5 @@
 /** Finds and rejects options that nothing reads, such as misspelt ones. */
-import { inBackticks } from "../diagnostics/log.js"
+import { inBackticks } from "../../diagnostics/log.js"
 
 export const unknownIn = (options: unknown, known: object): ReadonlyArray<string> =>
   typeof options === "object" && options !== null

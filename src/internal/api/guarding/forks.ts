@@ -2,8 +2,8 @@
 import * as Edition from "#edition"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
-import type { LiveLease } from "../lease/leaseScheduler.js"
-import { canInterruptInPlace } from "../runtime/assumptions.js"
+import type { LiveLease } from "../../lease/leaseScheduler.js"
+import { canInterruptInPlace } from "../../runtime/assumptions.js"
 
 /** Interrupts an effect at most once, in the fiber that runs it. In a batch of Effect 3, that fiber changes. */
 export class Interruption {
