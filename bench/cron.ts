@@ -1,7 +1,7 @@
 /**
  * Many cron jobs in one process, on a Redis of its own. It fails if a case misses its target, so it needs a free core.
  *
- *   npm run bench:cron
+ *   npm run bench -- cron
  */
 import { execFile } from "node:child_process"
 import { fileURLToPath } from "node:url"

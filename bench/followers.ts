@@ -1,7 +1,7 @@
 /**
  * The CPU time that Redis spends on each process that waits for another's `fanout`.
  *
- *   npx tsx bench/followers.ts
+ *   npm run bench -- followers
  */
 import { Redis } from "ioredis"
 import { setTimeout as sleep } from "node:timers/promises"

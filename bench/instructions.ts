@@ -2,8 +2,8 @@
  * Counts the instructions that Redis executes for one call that is not batched. Unlike a time, the count hardly depends
  * on the load of the machine, so it shows small changes to the Lua scripts. It leaves out the work of the kernel.
  *
- *   npm run bench:instructions
- *   npm run bench:instructions -- "a lock on"    only the calls whose title contains this
+ *   npm run bench -- instructions
+ *   npm run bench -- instructions "a lock on"    only the calls whose title contains this
  */
 import { Redis } from "ioredis"
 import { execFileSync, spawn } from "node:child_process"

@@ -2,7 +2,7 @@
  * One key gets more calls than it can serve, and each has a `wait`. It fails if a lock or a semaphore keeps less than
  * 70 % of its capacity, so it needs a free core.
  *
- *   npm run bench:overload
+ *   npm run bench -- overload
  */
 import { fork } from "node:child_process"
 import { once } from "node:events"

@@ -2,7 +2,7 @@
  * Acquires locks on new keys while a quarter of a cluster's slots move. It fails if a call of this library fails, or if
  * a lock costs more than 2.5 scripts.
  *
- *   npm run bench:rebalance
+ *   npm run bench -- rebalance
  */
 import * as Effect from "effect/Effect"
 import { Cluster } from "ioredis"

@@ -2,7 +2,7 @@
  * A slow Redis gets three times the calls that it can serve. It fails if this library loses a held lock, keeps less than
  * 70 % of the capacity, or is not back to normal within 15 s. It needs Linux.
  *
- *   npm run bench:slow-redis
+ *   npm run bench -- slow-redis
  */
 import { Redis } from "ioredis"
 import { fork } from "node:child_process"

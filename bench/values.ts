@@ -2,7 +2,7 @@
  * What it costs to encode and decode rows with dates, beside the same rows with their dates as text. It fails if a
  * target is missed.
  *
- *   npm run bench:values
+ *   npm run bench -- values
  */
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"

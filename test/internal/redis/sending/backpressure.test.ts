@@ -1,4 +1,4 @@
-/** R76, at the default times and on a virtual clock. `npm run bench:slow-redis` has the same peak on a real Redis. */
+/** R76, at the default times and on a virtual clock. `npm run bench -- slow-redis` has the same peak on a real Redis. */
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
