@@ -2,7 +2,7 @@ import { assert, it } from "@effect/vitest"
 import { Effect, Fiber } from "effect"
 import { Dlock } from "effect-dlock"
 import { TestClock } from "effect/testing"
-import { charge } from "./shop.js"
+import { charge } from "./shop.ts"
 
 it.effect("a charge gives up after 5 seconds in the queue", () =>
   Effect.gen(function*() {

@@ -8,6 +8,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { Redis } from "ioredis"
 import * as fs from "node:fs"
+import { stripTypeScriptTypes } from "node:module"
 import * as path from "node:path"
 import { fileURLToPath } from "node:url"
 import ts from "typescript"
@@ -117,6 +118,24 @@ const compileFor = (effect: 3 | 4, blocks: ReadonlyArray<Block>): ReadonlyArray<
   })
 }
 
+/**
+ * Why `node` could not run a module that compiles. `verbatimModuleSyntax` in tsconfig.json already demands
+ * `import type`.
+ */
+const needsCompiler = (code: string): ReadonlyArray<string> => {
+  const hasDecorator = (node: ts.Node): boolean => ts.isDecorator(node) || (node.forEachChild(hasDecorator) ?? false)
+  try {
+    stripTypeScriptTypes(code)
+  } catch (error) {
+    return [String(error)]
+  }
+  return [
+    ...hasDecorator(ts.createSourceFile("listing.ts", code, ts.ScriptTarget.Latest)) ? ["a decorator"] : [],
+    ...ts.preProcessFile(code).importedFiles.map(({ fileName }) => fileName)
+      .filter((name) => name.startsWith(".") && !name.endsWith(".ts"))
+  ]
+}
+
 // ------------------------------------------------------------------------------------------------------------ links
 
 const withoutCode = (text: string): string => text.replaceAll(/^```.*?^```$/gms, blank)
@@ -183,14 +202,33 @@ const citedRules = (texts: Texts) =>
 // ------------------------------------------------------------------------------------------------------------ tests
 
 describe("the documents", () => {
+  const inDocuments = Object.entries(documents).flatMap(([file, text]) => tsBlocks(file, withoutFiles(text)))
+  const inSources = Object.entries(sources).flatMap(([file, text]) => exampleBlocks(file, text))
+
   it("The examples compile", () => {
-    const inDocuments = Object.entries(documents).flatMap(([file, text]) => tsBlocks(file, withoutFiles(text)))
-    const inSources = Object.entries(sources).flatMap(([file, text]) => exampleBlocks(file, text))
     assert.isAbove(inDocuments.length, 2)
     assert.isAbove(inDocuments.filter(({ effect }) => effect === 3).length, 2)
     assert.isAbove(inSources.length, 2)
     assert.deepStrictEqual(compile([...inDocuments, ...inSources]), [])
   }, 120_000)
+
+  it("Node needs no compiler for any listing or example", () => {
+    // The demo and the Next.js application, which have folders of their own, come with their tools.
+    const names = fs.readdirSync(path.join(root, "examples")).filter((name) => name.endsWith(".ts"))
+    const files = Object.entries(read(names.map((name) => `examples/${name}`)))
+      .map(([file, code]) => ({ file, line: 1, code }))
+    assert.isAbove(files.length, 20)
+    const faults = [...inDocuments, ...inSources, ...files]
+      .flatMap(({ code, file, line }) => needsCompiler(code).map((fault) => `${file}:${line} ${fault}`))
+    assert.deepStrictEqual(faults, [])
+  })
+
+  it.each([
+    "enum State { Held }",
+    "class Shop { constructor(readonly name: string) {} }",
+    "class Shop { @Get() list() {} }",
+    `import { charge } from "./shop.js"`
+  ])("That check refuses `%s`", (code) => assert.lengthOf(needsCompiler(code), 1))
 
   it("All links lead to a file or a heading", () => {
     assert.deepStrictEqual(brokenLinks({ ...documents, ...read(["scripts/README.md", "test/README.md"]) }), [])

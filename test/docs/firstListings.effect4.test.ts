@@ -3,8 +3,9 @@ import * as Effect from "effect/Effect"
 import { describe, expect, it } from "vitest"
 import { dueTick } from "../support/dueTick.js"
 import { waitFor } from "../support/until.js"
-import { build, listingsOf, redisFor, textOf, upstreamFor } from "./listings.js"
+import { listingsOf, textOf } from "./listings.js"
 import { pages as allPages } from "./recipes/document.js"
+import { prepare, redisFor, upstreamFor } from "./running.js"
 
 interface Case {
   readonly caller?: string
@@ -88,7 +89,7 @@ const programs = Object.entries(cases).flatMap(([page, all]) =>
   )
 )
 
-const start = await build(Object.fromEntries(programs.map((program) => [program.name, program])))
+const start = prepare(Object.fromEntries(programs.map((program) => [program.name, program])))
 
 it("Every page under Start and Features has its cases", () => {
   const [tables = ""] = /^### Start$.*?^### Production$/ms.exec(textOf("README.md")) ?? []

@@ -5,7 +5,8 @@ import { setTimeout } from "node:timers/promises"
 import type { TestContext } from "vitest"
 import { describe, expect, it, vi } from "vitest"
 import { waitFor } from "../support/until.js"
-import { build, listingsOf, redisFor, upstreamFor } from "./listings.js"
+import { listingsOf } from "./listings.js"
+import { prepare, redisFor, upstreamFor } from "./running.js"
 
 // They wait most of the time.
 vi.setConfig({ maxConcurrency: 20, testTimeout: 180_000 })
@@ -41,7 +42,7 @@ process.on("message", async (message) => {
 })
 process.send("ready")`
 
-const start = await build({
+const start = prepare({
   Effect: {
     code: withEffect!,
     caller: `const told = Effect.promise(async () => { ${whenTold} })

@@ -6,7 +6,6 @@ import * as fs from "node:fs"
 import { createServer } from "node:net"
 import type { AddressInfo } from "node:net"
 import * as path from "node:path"
-import ts from "typescript"
 import { vi } from "vitest"
 import { isFree, untilWaiting } from "../support/processes.js"
 import type { RedisServer } from "../support/redisServer.js"
@@ -100,10 +99,9 @@ const runReadme = (folder: string): Promise<void> =>
     assert.isNotEmpty(blocks)
     for (const block of blocks) {
       const source = block.includes("locks.cron(") ? withOneTick(block) : block
-      const code = ts.transpile(source, { module: ts.ModuleKind.ESNext, target: ts.ScriptTarget.ES2022 })
-      fs.writeFileSync(path.join(folder, "readme.js"), code)
+      fs.writeFileSync(path.join(folder, "charge.mts"), source)
       const lock = yield* Dlock.lock(key)
-      const program = Effect.promise(() => run(folder, process.execPath, "readme.js"))
+      const program = Effect.promise(() => run(folder, process.execPath, "charge.mts"))
       if (block.includes("Dlock.once")) {
         assert.include(yield* program, "another process is charging")
         yield* lock.release
@@ -116,15 +114,6 @@ const runReadme = (folder: string): Promise<void> =>
     }
   }).pipe(Effect.scoped, Effect.provide(Dlock.layerRedis({ url: server.url })), Effect.runPromise)
 
-/** Writes files of `examples` into a project, as JavaScript. */
-const copyExamples = (folder: string, ...names: ReadonlyArray<string>): void => {
-  for (const name of names) {
-    const text = fs.readFileSync(path.join(root, `examples/${name}.ts`), "utf8")
-    const { outputText } = ts.transpileModule(text, { compilerOptions: { module: ts.ModuleKind.ESNext } })
-    fs.writeFileSync(path.join(folder, `${name}.js`), outputText)
-  }
-}
-
 const freePort = () =>
   new Promise<number>((resolve) => {
     const server = createServer().listen(0, "127.0.0.1", () => {
@@ -134,7 +123,7 @@ const freePort = () =>
   })
 
 const suite = (edition: Edition): void => {
-  const { attw, formats, http, major, other, tag } = edition
+  const { attw, http, major, other, tag } = edition
   const built = `needs-effect-${major}`
   let made: Installed
   let consumer: string
@@ -202,7 +191,7 @@ const suite = (edition: Edition): void => {
       module: `import { Dlock } from "effect-dlock"; import * as Effect from "effect/Effect"`,
       commonjs: `const { Dlock } = require("effect-dlock"); const { Effect } = require("effect")`
     }
-    for (const type of formats) {
+    for (const type of ["module", "commonjs"] as const) {
       const printed = await evaluate(consumer, type, imports[type] + onRedis, server.url)
       assert.strictEqual(printed, "1 1 answer answer\n")
     }
@@ -237,9 +226,13 @@ it("the service of docs/web-servers.md runs on the package and the real @effect/
     locked(`@effect/platform-${name}`, "test/system/clients/packages")
   )
   await pnpm(folder, await pack("./dist/effect4"), effect[4], locked("ioredis"), ...platform)
-  copyExamples(folder, "shop", "server")
+  for (const file of ["shop.ts", "server.ts"]) {
+    fs.copyFileSync(path.join(folder, "node_modules/effect-dlock/examples", file), path.join(folder, file))
+  }
+  // `spawnWorker` would start a TypeScript file with tsx.
+  fs.writeFileSync(path.join(folder, "main.js"), `import "./server.ts"`)
   const port = await freePort()
-  const { kill, output } = spawnWorker(path.join(folder, "server.js"), {
+  const { kill, output } = spawnWorker(path.join(folder, "main.js"), {
     env: { PORT: String(port), REDIS_URL: server.url }
   })
   await vi.waitFor(() => assert.include(output(), "Listening"), { timeout: 300_000 })
