@@ -103,7 +103,10 @@ const compile = (folder: string, name: string, text: string, options: object): P
   return run(folder, bin("tsc"), "--project", write(folder, `${name}.json`, config)).catch(String)
 }
 
-const suite = ({ formats, major, peers }: Edition): void => {
+/** The edition for Effect 4 has only ES modules, but CommonJS can require them. */
+const moduleTypes = ["module", "commonjs"] as const
+
+const suite = ({ major, peers }: Edition): void => {
   let tarball: string
   let full: string
   let bare: string
@@ -136,25 +139,23 @@ const suite = ({ formats, major, peers }: Edition): void => {
     })
   }
 
-  if (formats.includes("commonjs")) {
-    it.each([["esbuild", bundlers["esbuild as CommonJS"]], ["webpack", webpack]])(
-      "A CommonJS program can be bundled by %s, with and without ioredis",
-      async (_, bundler) => {
-        const program = imports.commonjs + inMemoryThenRedis()
-        assert.strictEqual(await runBundled(bundler, write(full, "main.cjs", program)), "in memory\nlocked\n")
-        assert.match(await runBundled(bundler, write(bare, "main.cjs", program)), needsIoredis)
-      }
-    )
+  it.each([["esbuild", bundlers["esbuild as CommonJS"]], ["webpack", webpack]])(
+    "A CommonJS program can be bundled by %s, with and without ioredis",
+    async (_, bundler) => {
+      const program = imports.commonjs + inMemoryThenRedis()
+      assert.strictEqual(await runBundled(bundler, write(full, "main.cjs", program)), "in memory\nlocked\n")
+      assert.match(await runBundled(bundler, write(bare, "main.cjs", program)), needsIoredis)
+    }
+  )
 
-    it("The types resolve with \"module\": \"commonjs\"", async () => {
-      const program = `import { Dlock } from "effect-dlock"
-        import { once } from "effect-dlock/Dlock"
-        export const same: typeof Dlock.once = once
-        // @ts-expect-error a key is no number
-        once(1)`
-      assert.strictEqual(await compile(full, "classic", program, { module: "commonjs", skipLibCheck: true }), "")
-    })
-  }
+  it("The types resolve with \"module\": \"commonjs\"", async () => {
+    const program = `import { Dlock } from "effect-dlock"
+      import { once } from "effect-dlock/Dlock"
+      export const same: typeof Dlock.once = once
+      // @ts-expect-error a key is no number
+      once(1)`
+    assert.strictEqual(await compile(full, "classic", program, { module: "commonjs", skipLibCheck: true }), "")
+  })
 
   it("An ES module bundle without `require` uses an installed ioredis, or else names the banner", async () => {
     const bundler = esbuild({ format: "esm" })
@@ -164,14 +165,14 @@ const suite = ({ formats, major, peers }: Edition): void => {
   })
 
   it("Without a bundler, a missing ioredis and a broken one have different errors", async () => {
-    for (const type of formats) {
+    for (const type of moduleTypes) {
       assert.match(await evaluate(bare, type, imports[type] + inMemoryThenRedis()), needsIoredis)
     }
     const broken = path.join(bare, "node_modules/ioredis")
     fs.mkdirSync(broken)
     try {
       write(broken, "index.js", `require("its-dependency")`)
-      for (const type of formats) {
+      for (const type of moduleTypes) {
         const printed = await evaluate(bare, type, imports[type] + inMemoryThenRedis())
         assert.include(printed, "ioredis failed to load: Cannot find module 'its-dependency'")
       }

@@ -1,5 +1,5 @@
 /**
- * Two services that never import Effect, built from the packed editions: Nest as CommonJS with Jest and node-redis, and
+ * Two services that never import Effect, built from the packed edition for Effect 4: Nest as CommonJS with Jest and node-redis, and
  * examples/fastify.ts as an ES module with Vitest and ioredis. Their other packages are pinned in `services`.
  */
 import { afterAll, assert, beforeAll, describe, it } from "@effect/vitest"
@@ -22,13 +22,12 @@ import { findOr404 } from "../../examples/promiseNotFound.js"
 import type { RedisServer } from "../support/redisServer.js"
 import { freePort, startRedis } from "../support/redisServer.js"
 import { spawnWorker } from "../support/workers.js"
-import { bin, failure, filesIn, root, run, workspace } from "./consumers.js"
+import { bin, editions, failure, filesIn, link, root, run, workspace } from "./consumers.js"
 import { npm, pack } from "./installed.js"
 import { eventually, startStalled } from "./shutdown.js"
 
 interface Service {
   readonly name: string
-  readonly major: 3 | 4
   /** The sources that its folder in `services` does not have, by their names. */
   readonly sources: Readonly<Record<string, string>>
   readonly testCommand: readonly [string, ...ReadonlyArray<string>]
@@ -38,17 +37,18 @@ interface Service {
 
 const read = (...file: ReadonlyArray<string>) => fs.readFileSync(path.resolve(root, ...file), "utf8")
 
+const jest = ["node_modules/.bin/jest", "--no-cache", "--rootDir=dist"] as const
+const [, jestOptions] = /`NODE_OPTIONS=(.*?)`/.exec(read("docs/compatibility.md")) ?? []
+
 const nest: Service = {
   name: "nest",
-  major: 3,
   sources: { "nestShutdown.ts": read("examples/nestShutdown.ts") },
-  testCommand: ["node_modules/.bin/jest", "--json", "--outputFile=report.json", "--no-cache", "--rootDir=dist"],
+  testCommand: ["env", `NODE_OPTIONS=${jestOptions}`, ...jest, "--json", "--outputFile=report.json"],
   status: 201
 }
 
 const fastify: Service = {
   name: "fastify",
-  major: 4,
   sources: {
     "main.ts": read("examples/fastify.ts"),
     "timers.spec.ts": read("test/package/services/nest/src/timers.spec.ts")
@@ -66,7 +66,7 @@ const build = async (service: Service): Promise<string> => {
   fs.cpSync(path.join(root, "test/package/services", service.name), folder, { recursive: true })
   fs.mkdirSync(path.join(folder, "src"), { recursive: true })
   for (const [name, source] of Object.entries(service.sources)) fs.writeFileSync(path.join(folder, "src", name), source)
-  await npm(folder, "--prefer-offline", "--ignore-scripts", await pack(`./dist/effect${service.major}`))
+  await npm(folder, "--prefer-offline", "--ignore-scripts", await pack("./dist/effect4"))
   return run(folder, bin("tsc")).catch(String)
 }
 
@@ -313,12 +313,16 @@ it("An idle BullMQ that shares the client tolerates the `socketTimeout` of the e
   assert.match(tooShort.join(), /Socket timeout/)
 }, 60_000)
 
-it("Jest with CommonJS cannot load the edition for Effect 4", async () => {
-  const folder = path.join(folderOf(fastify), "commonjs")
-  fs.mkdirSync(folder)
-  fs.writeFileSync(path.join(folder, "package.json"), JSON.stringify({ type: "commonjs" }))
-  fs.writeFileSync(path.join(folder, "load.spec.js"), `it("loads", () => void require("effect-dlock"))`)
-  const error = await failure(run(folder, path.join(folderOf(nest), "node_modules/.bin/jest"), "--no-cache"))
+it("Without the option in docs/compatibility.md, Jest cannot require the edition for Effect 4", async () => {
+  const error = await failure(run(folderOf(nest), ...jest))
   assert.include(error, "needs-effect-4")
   assert.match(error, /Cannot use import statement outside a module|Must use import to load ES Module/)
+})
+
+it("Jest needs no option for the edition for Effect 3", async () => {
+  const folder = link(editions.find(({ major }) => major === 3)!)
+  fs.writeFileSync(path.join(folder, "package.json"), JSON.stringify({ type: "commonjs" }))
+  fs.cpSync(path.join(folderOf(nest), "dist/timers.spec.js"), path.join(folder, "timers.spec.js"))
+  const report = await run(folder, path.join(folderOf(nest), jest[0]), "--no-cache", "--json")
+  assert.strictEqual(JSON.parse(report).numPassedTests, 3)
 })

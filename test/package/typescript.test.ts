@@ -48,8 +48,9 @@ for (const edition of editions) {
   const consumer = lazy(() => link(edition))
 
   it(`The Effect API of the edition for Effect ${edition.major} has its types in TypeScript 5.9`, async () => {
-    const file = path.join(consumer(), "withEffect.mts")
-    fs.writeFileSync(file, withEffect)
+    // In an ES module, and in CommonJS.
+    const files = ["mts", "cts"].map((extension) => path.join(consumer(), `withEffect.${extension}`))
+    for (const file of files) fs.writeFileSync(file, withEffect)
     await run(
       forEffect,
       "node_modules/.bin/tsc",
@@ -58,7 +59,7 @@ for (const edition of editions) {
       "--skipLibCheck",
       "--module",
       "nodenext",
-      file
+      ...files
     )
   })
 

@@ -13,7 +13,7 @@ afterAll(() => fs.rmSync(workspace, { recursive: true, force: true }))
 const nest = async () => {
   const folder = path.join(workspace, "nest")
   fs.cpSync(path.join(root, "test/package/services/nest"), folder, { recursive: true })
-  await npm(folder, "--prefer-offline", "--ignore-scripts", await pack("./dist/effect3"))
+  await npm(folder, "--prefer-offline", "--ignore-scripts", await pack("./dist/effect4"))
   return inProject("nest", folder)
 }
 
