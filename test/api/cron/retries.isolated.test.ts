@@ -151,18 +151,25 @@ describe("`retry`", () => {
       assert.deepStrictEqual([yield* state, starts.length], ["Succeeded", 4])
     }))
 
-  test("R88: A process repeats no tick while its own attempt at it is still running", ({ at, host, starts }) =>
+  test("R88: A lone process retries a tick whose attempt never stops", ({ at, host, starts, state }) =>
     Effect.gen(function*() {
       const work = Effect.suspend(() =>
         starts.length === 1 ? Effect.ensuring(Effect.never, Effect.sleep(60_000)) : Effect.void
       )
-      const { rerun } = yield* host({ when, retry, maxRun: 5_000, work })
-      yield* at(330)
-      const call = yield* Effect.forkScoped(rerun)
-      yield* at(364, 0.5)
-      assert.deepStrictEqual([yield* Fiber.join(call), ...starts], [false, "300/1"])
+      yield* Effect.andThen(host({ when, retry, maxRun: 5_000, work }), at(330))
+      assert.deepStrictEqual([yield* state, ...starts], ["Succeeded", "300/1", "300/2"])
       yield* at(371)
-      assert.deepStrictEqual(starts, ["300/1", "300/2"])
+      assert.deepStrictEqual([yield* state, starts.length], ["Succeeded", 2])
+    }))
+
+  test("R88: The log says if a later tick replaces a retry that no process has started", ({ at, host, lines, starts }) =>
+    Effect.gen(function*() {
+      const { shutDown } = yield* host({ when, retry, work: failing })
+      yield* Effect.all([at(305), shutDown, at(601), host({ when, retry }), at(610)])
+      assert.deepStrictEqual(starts, ["300/1", "600/1"])
+      assert.deepStrictEqual(lines().filter((line) => line.includes("not retried")), [
+        "is not retried, because no process could start the retry in time: tick 00:05:00"
+      ])
     }))
 
   test("R88: A shutdown restarts a retry only with `recover`, which uses up no retry", ({ at, host, starts }) =>
