@@ -162,11 +162,11 @@ describe("`retry`", () => {
       assert.deepStrictEqual([yield* state, starts.length], ["Succeeded", 2])
     }))
 
-  test("R88: The log says if a later tick replaces a retry that no process has started", ({ at, host, lines, starts }) =>
+  test("R88: A retry that no process has started in time is logged once, before the next tick", ({ at, host, lines, starts }) =>
     Effect.gen(function*() {
-      const { shutDown } = yield* host({ when, retry, work: failing })
-      yield* Effect.all([at(305), shutDown, at(601), host({ when, retry }), at(610)])
-      assert.deepStrictEqual(starts, ["300/1", "600/1"])
+      const { shutDown } = yield* host({ when, retry, maxDelay: 25_000, work: failing })
+      yield* Effect.all([at(305), shutDown, at(330), host({ when, retry }), at(590)])
+      assert.deepStrictEqual(starts, ["300/1"])
       assert.deepStrictEqual(lines().filter((line) => line.includes("not retried")), [
         "is not retried, because no process could start the retry in time: tick 00:05:00"
       ])
