@@ -16,7 +16,7 @@ export const apiOf = (folder: string): string => {
   const isFull = (file: string) => !fs.existsSync(file.replace(/\.d\.ts$/, ".d.cts"))
   const files = declarationsIn(folder).filter((file) => file.endsWith(".cts") || isFull(file))
     .map((file) => path.relative(folder, file).replaceAll("\\", "/"))
-    .filter((file) => /^(\w+|internal\/(api\/)?\w+|.*\/(otherC|c)lients)\.d\.c?ts$/.test(file))
+    .filter((file) => /^(\w+|internal\/(api\/.*|\w+)|.*\/(otherC|c)lients)\.d\.c?ts$/.test(file))
   const isInternal = (file: string) => Number(file.startsWith("internal/"))
   const sections = files.sort((a, b) => isInternal(a) - isInternal(b) || (a < b ? -1 : 1)).map((file) => {
     const text = fs.readFileSync(path.join(folder, file), "utf8").replace(
