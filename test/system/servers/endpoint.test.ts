@@ -1,5 +1,5 @@
 /** The primary changes behind one address, as with a managed Redis. The old primary continues as a replica. */
-import { describe } from "@effect/vitest"
+import { assert, describe } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import type { Service } from "../../support/faults.js"
@@ -77,6 +77,23 @@ describe("an endpoint that moves to another primary", () => {
       yield* usedAgain(a)
       const [, took] = yield* timed(b.dlock.lock("k"))
       atMost("endpoint moved: a released lock is free", took, 2 * reconnect)
+    }))
+
+  test("R42: A process waits on the new primary, though it has last asked the old one, which now has that history", () =>
+    Effect.gen(function*() {
+      const { endpoint, failOver, primary, replica } = yield* setup()
+      const cutOff = yield* proxyTo(primary)
+      const [a, b] = [yield* serve(cutOff.url), yield* serve(endpoint.url)]
+      yield* promote(replica)
+      // The old primary forgets this write, by a full synchronization.
+      const held = yield* mayBeLost(a.dlock.lock("k", { ttl: 20_000 }))
+      cutOff.stall()
+      yield* failOver
+      const replication = () => Effect.runPromise(ask(primary, (client) => client.info("replication")))
+      yield* until(replication, (info) => info.includes("master_link_status:up"), 20_000)
+      const refused = yield* Effect.flip(Effect.scoped(b.dlock.lock("k", { wait: 500 })))
+      assert.strictEqual(refused.reason, "RefusedForNow")
+      yield* held.check
     }))
 
   test("G73, R42: With graceAfterRestart, a new primary grants no lock while a holder unknown to it is active", () =>

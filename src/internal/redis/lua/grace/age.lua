@@ -92,6 +92,9 @@ return function(keys, known, losesWithData, expires, isReadOnly, graceMillis)
   local info, replication = call("INFO", "server"), call("INFO", "replication")
   local run, ownFormer = string.match(info, "run_id:(%w+)"), string.match(replication, "master_replid2:(%w+)") or "0"
   if not run then return "Unidentified" end
+  -- R40 (primaries only): a former primary has the history of its successor, which would pass for the known server.
+  -- It refuses this write, so the process looks for the primary.
+  if string.find(replication, "role:slave", 1, true) then call("HDEL", keys.note, "") end
   -- An ID of zeros, as Garnet's, stays the same through a restart.
   local history = string.match(replication, "master_replid:(0*[^0%c]%w*)") or ""
   local notedRun, former, createdAt, watchedMillis = readNote(keys.note)
