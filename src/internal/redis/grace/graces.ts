@@ -129,9 +129,11 @@ export class Grace {
       script: Lua.age,
       input: (): Lua.AgeInput => ({ keys: [key], ...Machine.pollInput(all.policy, this.state, all.now()) }),
       // It takes effect as the reply arrives, and not when this fiber resumes: the first calls are sent in between.
-      read: (answer: Lua.Age | Lua.Foreign | Lua.Unidentified) => {
+      read: (answer: Lua.Age | Lua.Foreign | Lua.Unidentified | Lua.Replica) => {
         const why = answer._tag === "Foreign" ? foreign : unidentified
-        this.apply(answer._tag === "Age" ? answer : { _tag: "Unusable", why })
+        // The next write makes the process look for the primary (R40, primaries only).
+        if (answer._tag === "Replica") this.apply({ _tag: "Unanswered" })
+        else this.apply(answer._tag === "Age" ? answer : { _tag: "Unusable", why })
         return Effect.void
       }
     })

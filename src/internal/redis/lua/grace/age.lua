@@ -22,6 +22,9 @@
 --- The server has no `run_id`, so its restarts cannot be noticed.
 ---@class Unidentified
 
+--- The server has become a replica. It has the history of its primary, which would then pass for the known server.
+---@class Replica
+
 --- What a process knows of the server, from an earlier answer. Without one, the strings are empty.
 ---@class KnownServer
 ---@field run string
@@ -87,14 +90,12 @@ end
 ---@param expires boolean whether the note goes 40 days after its last use
 ---@param isReadOnly boolean whether the note stays as it is, unless the process has known another server
 ---@param graceMillis integer the grace of this process
----@return Age | Foreign | Unidentified
+---@return Age | Foreign | Unidentified | Replica
 return function(keys, known, losesWithData, expires, isReadOnly, graceMillis)
   local info, replication = call("INFO", "server"), call("INFO", "replication")
   local run, ownFormer = string.match(info, "run_id:(%w+)"), string.match(replication, "master_replid2:(%w+)") or "0"
   if not run then return "Unidentified" end
-  -- R40 (primaries only): a former primary has the history of its successor, which would pass for the known server.
-  -- It refuses this write, so the process looks for the primary.
-  if string.find(replication, "role:slave", 1, true) then call("HDEL", keys.note, "") end
+  if string.find(replication, "role:slave", 1, true) then return "Replica" end
   -- An ID of zeros, as Garnet's, stays the same through a restart.
   local history = string.match(replication, "master_replid:(0*[^0%c]%w*)") or ""
   local notedRun, former, createdAt, watchedMillis = readNote(keys.note)
