@@ -10,13 +10,16 @@ import { needsLinux } from "../../support/needs.js"
 import type { RedisServer } from "../../support/redisServer.js"
 import { allKeys } from "../../support/redisSpy.js"
 import { buildSteppedClock, steppedClock } from "../../support/steppedClock.js"
-import { until } from "../../support/until.js"
+import { until, waitFor } from "../../support/until.js"
 import { ask, replicated } from "./topologies.js"
 import { underLoad } from "./underLoad.js"
 
 const library = buildSteppedClock()
 
 const promote = (server: RedisServer) => ask(server, (client) => client.replicaof("NO", "ONE"))
+
+const untilFollowing = (server: RedisServer) =>
+  ask(server, (client) => waitFor(async () => /master_link_status:up/.test(await client.info("replication")), 20_000))
 
 /** If connections stay open, a process learns of a failover from the first command that the old primary refuses. */
 const usedAgain = ({ dlock }: Pick<Service, "dlock">) => Effect.scoped(dlock.once("another"))
@@ -89,11 +92,20 @@ describe("an endpoint that moves to another primary", () => {
       const held = yield* mayBeLost(a.dlock.lock("k", { ttl: 20_000 }))
       cutOff.stall()
       yield* failOver
-      const replication = () => Effect.runPromise(ask(primary, (client) => client.info("replication")))
-      yield* until(replication, (info) => info.includes("master_link_status:up"), 20_000)
+      yield* untilFollowing(primary)
       const refused = yield* Effect.flip(Effect.scoped(b.dlock.lock("k", { wait: 500 })))
       assert.strictEqual(refused.reason, "RefusedForNow")
       yield* held.check
+    }))
+
+  test("R40, R42: A process that only tries locks leaves a former primary that its scripts no longer recognize", () =>
+    Effect.gen(function*() {
+      const { endpoint, failOver, primary } = yield* setup()
+      const { dlock } = yield* serve(endpoint.url)
+      yield* failOver
+      // Without a lost write, the synchronization is partial, and changes both replication IDs.
+      yield* untilFollowing(primary)
+      yield* Effect.scoped(dlock.once("k"))
     }))
 
   test("G73, R42: With graceAfterRestart, a new primary grants no lock while a holder unknown to it is active", () =>

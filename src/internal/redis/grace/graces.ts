@@ -131,7 +131,6 @@ export class Grace {
       // It takes effect as the reply arrives, and not when this fiber resumes: the first calls are sent in between.
       read: (answer: Lua.Age | Lua.Foreign | Lua.Unidentified | Lua.Replica) => {
         const why = answer._tag === "Foreign" ? foreign : unidentified
-        // The next write makes the process look for the primary (R40, primaries only).
         if (answer._tag === "Replica") this.apply({ _tag: "Unanswered" })
         else this.apply(answer._tag === "Age" ? answer : { _tag: "Unusable", why })
         return Effect.void

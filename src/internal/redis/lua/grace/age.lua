@@ -95,7 +95,6 @@ return function(keys, known, losesWithData, expires, isReadOnly, graceMillis)
   local info, replication = call("INFO", "server"), call("INFO", "replication")
   local run, ownFormer = string.match(info, "run_id:(%w+)"), string.match(replication, "master_replid2:(%w+)") or "0"
   if not run then return "Unidentified" end
-  if string.find(replication, "role:slave", 1, true) then return "Replica" end
   -- An ID of zeros, as Garnet's, stays the same through a restart.
   local history = string.match(replication, "master_replid:(0*[^0%c]%w*)") or ""
   local notedRun, former, createdAt, watchedMillis = readNote(keys.note)
@@ -103,6 +102,12 @@ return function(keys, known, losesWithData, expires, isReadOnly, graceMillis)
   if not isNoted then former, createdAt, watchedMillis = ownFormer, microDigits, 0 end
   local isKnown = isWatchedServer(replication, known.run, known.former, known.history)
     and (not losesWithData or createdAt == known.createdAt)
+  if string.find(replication, "role:slave", 1, true) then
+    -- R40 (primaries only): only a refused write makes the process look for the primary. A script that does not
+    -- recognize the server may write nothing, so this one does.
+    if not isKnown then call("HDEL", keys.note, "") end
+    return "Replica"
+  end
   local knewOther = not isKnown and known.unseenMillis >= 0
   local writes = not isReadOnly or knewOther
   if writes and not notedRun and isForeignNote(keys.note) then return "Foreign" end
