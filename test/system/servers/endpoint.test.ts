@@ -11,15 +11,12 @@ import type { RedisServer } from "../../support/redisServer.js"
 import { allKeys } from "../../support/redisSpy.js"
 import { buildSteppedClock, steppedClock } from "../../support/steppedClock.js"
 import { until, waitFor } from "../../support/until.js"
-import { ask, replicated } from "./topologies.js"
+import { ask, replicated, untilFollowing } from "./topologies.js"
 import { underLoad } from "./underLoad.js"
 
 const library = buildSteppedClock()
 
 const promote = (server: RedisServer) => ask(server, (client) => client.replicaof("NO", "ONE"))
-
-const untilFollowing = (server: RedisServer) =>
-  ask(server, (client) => waitFor(async () => /master_link_status:up/.test(await client.info("replication")), 20_000))
 
 /** If connections stay open, a process learns of a failover from the first command that the old primary refuses. */
 const usedAgain = ({ dlock }: Pick<Service, "dlock">) => Effect.scoped(dlock.once("another"))

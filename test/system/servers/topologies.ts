@@ -40,12 +40,13 @@ const times = <A, R>(count: number, effect: Effect.Effect<A, never, R>): Effect.
 /** Removes the delay before a replica gets its data. */
 const quickSync = ["--repl-diskless-sync-delay", "0"]
 
+/** Waits until the replica is in sync with its primary. */
+export const untilFollowing = (replica: RedisServer): Effect.Effect<unknown> =>
+  ask(replica, (client) => waitFor(async () => /master_link_status:up/.test(await client.info("replication")), 20_000))
+
 /** Makes the server a replica of the primary, and waits until it is in sync. */
-export const follow = (replica: RedisServer, primary: RedisServer): Effect.Effect<void> =>
-  ask(replica, async (client) => {
-    await client.replicaof("127.0.0.1", primary.port)
-    await waitFor(async () => /master_link_status:up/.test(await client.info("replication")), 20_000)
-  })
+export const follow = (replica: RedisServer, primary: RedisServer): Effect.Effect<unknown> =>
+  Effect.andThen(ask(replica, (client) => client.replicaof("127.0.0.1", primary.port)), untilFollowing(replica))
 
 /** The replica gets what was written so far, and nothing more. */
 export const cutOffReplica = (primary: RedisServer): Effect.Effect<void> =>
@@ -203,10 +204,10 @@ export const clustered = (options: RedisServerOptions = {}): Effect.Effect<Clust
     }
     yield* Effect.forEach(nodes, (node) => ask(node, (client) => waitFor(() => meetAll(client), 20_000)))
     yield* Effect.forEach(replicas, (replica, index) =>
-      ask(replica, async (client) => {
-        await client.call("CLUSTER", "REPLICATE", String(ids[index]))
-        await waitFor(async () => /master_link_status:up/.test(await client.info("replication")), 20_000)
-      }))
+      Effect.andThen(
+        ask(replica, (client) => client.call("CLUSTER", "REPLICATE", String(ids[index]))),
+        untilFollowing(replica)
+      ))
     const isWell = async (client: Client): Promise<boolean> =>
       /cluster_state:ok/.test(String(await client.call("CLUSTER", "INFO")))
     yield* Effect.forEach(nodes, (node) => ask(node, (client) => waitFor(() => isWell(client), 20_000)))

@@ -130,9 +130,9 @@ export class Grace {
       input: (): Lua.AgeInput => ({ keys: [key], ...Machine.pollInput(all.policy, this.state, all.now()) }),
       // It takes effect as the reply arrives, and not when this fiber resumes: the first calls are sent in between.
       read: (answer: Lua.Age | Lua.Foreign | Lua.Unidentified | Lua.Replica) => {
-        const why = answer._tag === "Foreign" ? foreign : unidentified
-        if (answer._tag === "Replica") this.apply({ _tag: "Unanswered" })
-        else this.apply(answer._tag === "Age" ? answer : { _tag: "Unusable", why })
+        if (answer._tag === "Age") this.apply(answer)
+        else if (answer._tag === "Replica") this.apply({ _tag: "Unanswered" })
+        else this.apply({ _tag: "Unusable", why: answer._tag === "Foreign" ? foreign : unidentified })
         return Effect.void
       }
     })
