@@ -10,7 +10,7 @@ import { needsLinux } from "../../support/needs.js"
 import type { RedisServer } from "../../support/redisServer.js"
 import { allKeys } from "../../support/redisSpy.js"
 import { buildSteppedClock, steppedClock } from "../../support/steppedClock.js"
-import { until, waitFor } from "../../support/until.js"
+import { until } from "../../support/until.js"
 import { ask, replicated, untilFollowing } from "./topologies.js"
 import { underLoad } from "./underLoad.js"
 
