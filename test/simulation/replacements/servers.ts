@@ -10,6 +10,7 @@ export class Server {
   readonly redis: Redis
   history: string
   former = "0"
+  private role: "master" | "slave" = "master"
   private readonly startedAt: number
 
   constructor(private readonly all: Servers, readonly run: string, public port: number, readonly node = run) {
@@ -30,9 +31,20 @@ export class Server {
       redis_mode: this.all.isCluster ? "cluster" : "standalone",
       run_id: this.run,
       uptime_in_seconds: Math.floor((this.all.timeline.now - this.startedAt) / 1_000),
+      role: this.role,
       master_replid: this.history,
       master_replid2: this.former
     }).map(([field, value]) => `${field}:${value}\r\n`).join("")
+  }
+
+  /** Only a partial synchronization keeps the former history. */
+  follow(primary: Server, isPartial: boolean): void {
+    this.role = "slave"
+    this.former = isPartial ? this.history : "0"
+    this.history = primary.history
+    this.redis.database.clear()
+    this.copyFrom(primary)
+    this.redis.guard = (_, { writes }) => writes ? "READONLY You can't write against a read only replica." : undefined
   }
 
   copyFrom(other: Server, isCopied: (key: string) => boolean = () => true): void {

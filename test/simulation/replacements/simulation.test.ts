@@ -9,6 +9,7 @@ import * as Fiber from "effect/Fiber"
 import * as ClusterStore from "../../../src/internal/redis/cluster/clusterStore.js"
 import * as RedisStore from "../../../src/internal/redis/redisStore.js"
 import * as Assembly from "../../../src/internal/service.js"
+import { notePollMillis } from "../../../src/internal/timing/limits.js"
 import { now, test } from "../../support/virtualProcesses.js"
 import * as Random from "../random.js"
 import { connections } from "./clients.js"
@@ -146,3 +147,23 @@ test(
       assert.isAtLeast((yield* dlock.withLock(now, key)) - struckAt, ttl)
     })
 )
+
+for (const sync of ["full", "partial"]) {
+  test(
+    `G117, R40, R42: A process waits on the new primary, though it first polls the former one after a ${sync} sync`,
+    (_, timeline) =>
+      Effect.gen(function*() {
+        const servers = new Servers(timeline, false)
+        const { dlock, use } = yield* start(servers, "one server", "running")
+        yield* Effect.andThen(use, Effect.sleep(notePollMillis))
+        // The former primary keeps its connections.
+        const former = servers.owners[0]!
+        const promoted = Object.assign(servers.start(former.port), { former: former.history })
+        promoted.copyFrom(former)
+        former.follow(promoted, sync === "partial")
+        const struckAt = yield* now
+        const grantedAt = yield* Effect.scoped(Effect.andThen(dlock.once(key), now))
+        assert.closeTo(grantedAt - struckAt, 1.01 * ttl + 500, 500)
+      })
+  )
+}

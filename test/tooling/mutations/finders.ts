@@ -115,6 +115,12 @@ const suitesOf = ({ file, rule }: Mutation): ReadonlyArray<ReadonlyArray<string>
     return files.map((one) => [one, `--testNamePattern=${rule}`])
   }
   if (rule === "R86") return [inStore("pin", "volatile")]
+  if (file.includes("/grace/")) {
+    return [inStore("grace"), ["test/simulation/replacements"], ["test/simulation/exploration/grace/grace.test.ts"], [
+      "test/internal/redis/grace",
+      "test/store"
+    ]]
+  }
   if (/\/(flight|join|finish|readCached)\w*\.lua/.test(file)) return [inStore("flights"), ["test/api/fanout"]]
   const general = [inStore("redis.", "grace"), inStore("copies", "refusals", "scripts", "leftoverKeys", "permissions")]
   const ofShortcuts = inStore("batches", "shortcuts")
