@@ -178,7 +178,15 @@ const make = () => {
   const ask = (watchedMillis: number, seen: Identity = unknown, options: Asking = {}) => {
     const { expires = false, graceMillis = 0, isReadOnly = false, losesWithData = false } = options
     const known = { ...seen, watchedMillis, unseenMillis: options.unseenMillis ?? (seen === unknown ? -1 : 0) }
-    const answer = server.age({ keys: ["server"], known, losesWithData, expires, isReadOnly, graceMillis })
+    const answer = server.age({
+      keys: ["server"],
+      known,
+      losesWithData,
+      expires,
+      isReadOnly,
+      takesLocks: !isReadOnly,
+      graceMillis
+    })
     return answer._tag === "Age" ? answer : assert.fail(answer._tag)
   }
   /** How long ago the server has replaced another, or `undefined` without evidence of that. */

@@ -95,15 +95,19 @@ describe("an endpoint that moves to another primary", () => {
       yield* held.check
     }))
 
-  test("R40, R42: A process that only tries locks leaves a former primary that its scripts no longer recognize", () =>
-    Effect.gen(function*() {
-      const { endpoint, failOver, primary } = yield* setup()
-      const { dlock } = yield* serve(endpoint.url)
-      yield* failOver
-      // Without a lost write, the synchronization is partial, and changes both replication IDs.
-      yield* untilFollowing(primary)
-      yield* Effect.scoped(dlock.once("k"))
-    }))
+  for (const readOnly of ["yes", "no"]) {
+    test(`R40, R42: A process that only tries locks leaves a former primary with replica-read-only ${readOnly}`, () =>
+      Effect.gen(function*() {
+        const { endpoint, failOver, primary, replica } = yield* setup()
+        yield* ask(primary, (client) => client.config("SET", "replica-read-only", readOnly))
+        const { dlock } = yield* serve(endpoint.url)
+        yield* failOver
+        // Without a lost write, the synchronization is partial. It changes both replication IDs, so scripts write nothing.
+        yield* untilFollowing(primary)
+        yield* dlock.once("k")
+        assert.lengthOf((yield* (yield* serve(replica.url)).dlock.inspect("k")).holders, 1)
+      }))
+  }
 
   test("G73, R42: With graceAfterRestart, a new primary grants no lock while a holder unknown to it is active", () =>
     Effect.gen(function*() {

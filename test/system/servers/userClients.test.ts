@@ -132,11 +132,20 @@ describe.each([[5, Redis5 as unknown as typeof Redis], [6, Redis]])("a lent clie
       assert.isTrue(yield* isFree("other"))
     }))
 
-  test("R40: It can inspect a replica, but is left when its primary becomes one", () =>
+  test("R40, R42: It can inspect a replica, and gets no `READONLY`, to which it might react", () =>
+    Effect.gen(function*() {
+      const { replicas: [replica] } = yield* replicated()
+      const errors: Array<string> = []
+      const reconnectOnError = ({ message }: Error) => (errors.push(message), false)
+      const { dlock } = yield* start(RedisLayer.layerClient(yield* open({ port: replica!.port, reconnectOnError })))
+      assert.isEmpty((yield* dlock.inspect("k")).holders)
+      assert.include((yield* dlock.health).servers[0], { isReplica: true })
+      assert.notInclude(errors.join(), "READONLY")
+    }))
+
+  test("R40: It is left when its primary becomes a replica", () =>
     Effect.gen(function*() {
       const { primary, replicas: [replica] } = yield* replicated()
-      const reader = yield* start(RedisLayer.layerClient(yield* open({ port: replica!.port })))
-      assert.isEmpty((yield* reader.dlock.inspect("k")).holders)
       const proxy = yield* proxyTo(primary)
       const { isFree } = yield* start(RedisLayer.layerClient(yield* open({ port: proxy.port })))
       assert.isTrue(yield* isFree("before"))

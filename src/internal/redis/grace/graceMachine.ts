@@ -111,6 +111,7 @@ export const pollInput = (policy: Policy, state: State, now: number): Omit<AgeIn
     losesWithData: policy.losesWithData,
     expires: policy.trusts,
     isReadOnly: policy.trusts && !isUsed(state),
+    takesLocks: isUsed(state),
     graceMillis: policy.millis
   }
 }

@@ -89,12 +89,18 @@ end
 ---@param losesWithData boolean whether a missing note means that leases are missing too, as in a quorum
 ---@param expires boolean whether the note goes 40 days after its last use
 ---@param isReadOnly boolean whether the note stays as it is, unless the process has known another server
+---@param takesLocks boolean whether the process must leave a replica. A monitor may be meant to use one
 ---@param graceMillis integer the grace of this process
 ---@return Age | Foreign | Unidentified | Replica
-return function(keys, known, losesWithData, expires, isReadOnly, graceMillis)
+return function(keys, known, losesWithData, expires, isReadOnly, takesLocks, graceMillis)
   local info, replication = call("INFO", "server"), call("INFO", "replication")
   local run, ownFormer = string.match(info, "run_id:(%w+)"), string.match(replication, "master_replid2:(%w+)") or "0"
   if not run then return "Unidentified" end
+  if string.find(replication, "role:slave", 1, true) then
+    -- R40 (primaries only): a script that does not recognize the server may write nothing, and so not be refused.
+    if takesLocks then error("READONLY it is a replica", 0) end
+    return "Replica"
+  end
   -- An ID of zeros, as Garnet's, stays the same through a restart.
   local history = string.match(replication, "master_replid:(0*[^0%c]%w*)") or ""
   local notedRun, former, createdAt, watchedMillis = readNote(keys.note)
@@ -102,12 +108,6 @@ return function(keys, known, losesWithData, expires, isReadOnly, graceMillis)
   if not isNoted then former, createdAt, watchedMillis = ownFormer, microDigits, 0 end
   local isKnown = isWatchedServer(replication, known.run, known.former, known.history)
     and (not losesWithData or createdAt == known.createdAt)
-  if string.find(replication, "role:slave", 1, true) then
-    -- R40 (primaries only): only a refused write makes the process look for the primary. A script that does not
-    -- recognize the server may write nothing, so this one does.
-    if not isKnown then call("HDEL", keys.note, "") end
-    return "Replica"
-  end
   local knewOther = not isKnown and known.unseenMillis >= 0
   local writes = not isReadOnly or knewOther
   if writes and not notedRun and isForeignNote(keys.note) then return "Foreign" end
