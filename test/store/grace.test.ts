@@ -184,7 +184,7 @@ const make = () => {
       losesWithData,
       expires,
       isReadOnly,
-      takesLocks: !isReadOnly,
+      needsPrimary: true,
       graceMillis
     })
     return answer._tag === "Age" ? answer : assert.fail(answer._tag)

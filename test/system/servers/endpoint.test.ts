@@ -3,7 +3,17 @@ import { assert, describe } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import type { Service } from "../../support/faults.js"
-import { atMost, nothingUnhandled, proxyTo, serve, slack, test, timed, untilWaiting } from "../../support/faults.js"
+import {
+  atMost,
+  nothingUnhandled,
+  proxyTo,
+  serve,
+  serveCold,
+  slack,
+  test,
+  timed,
+  untilWaiting
+} from "../../support/faults.js"
 import { longTtl } from "../../support/longTtl.js"
 import { mayBeLost } from "../../support/mayBeLost.js"
 import { needsLinux } from "../../support/needs.js"
@@ -11,7 +21,7 @@ import type { RedisServer } from "../../support/redisServer.js"
 import { allKeys } from "../../support/redisSpy.js"
 import { buildSteppedClock, steppedClock } from "../../support/steppedClock.js"
 import { until } from "../../support/until.js"
-import { ask, replicated, untilFollowing } from "./topologies.js"
+import { ask, replicated, untilFollowing, untilWatched } from "./topologies.js"
 import { underLoad } from "./underLoad.js"
 
 const library = buildSteppedClock()
@@ -108,6 +118,15 @@ describe("an endpoint that moves to another primary", () => {
         assert.lengthOf((yield* (yield* serve(replica.url)).dlock.inspect("k")).holders, 1)
       }))
   }
+
+  test("R40, R42: With graceAfterRestart, the grace of the new primary begins before a process takes its first lock", () =>
+    Effect.gen(function*() {
+      const { endpoint, failOver, primary, replica } = yield* setup()
+      yield* serveCold(endpoint.url, { ttl: 1_000, graceAfterRestart: 1_000 })
+      yield* untilWatched(primary)
+      yield* failOver
+      yield* untilWatched(replica)
+    }))
 
   test("G73, R42: With graceAfterRestart, a new primary grants no lock while a holder unknown to it is active", () =>
     Effect.gen(function*() {

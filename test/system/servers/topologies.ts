@@ -48,6 +48,15 @@ export const untilFollowing = (replica: RedisServer): Effect.Effect<unknown> =>
 export const follow = (replica: RedisServer, primary: RedisServer): Effect.Effect<unknown> =>
   Effect.andThen(ask(replica, (client) => client.replicaof("127.0.0.1", primary.port)), untilFollowing(replica))
 
+/** Waits until a process has polled this server, and not only the one from which it has its data (R42). */
+export const untilWatched = (server: RedisServer): Effect.Effect<unknown> =>
+  ask(server, (client) =>
+    waitFor(async () => {
+      const [note] = await client.keys("dlock:server*")
+      const run = note && (await client.hget(note, "age"))?.split(" ")[0]
+      return (await client.info("server")).includes(`run_id:${run}\r`)
+    }, 10_000))
+
 /** The replica gets what was written so far, and nothing more. */
 export const cutOffReplica = (primary: RedisServer): Effect.Effect<void> =>
   ask(primary, async (client) => {

@@ -109,7 +109,7 @@ export const mutations: ReadonlyArray<Mutation> = [
     ],
     ["a process counts from the uptime of a standby", "R42", "isAfter and usedAt or now", "now - uptime"],
     ["a former primary vouches for its successor", "R42", "\"role:slave\"", "\"role:none\""],
-    ["a process stays with a replica that it does not recognize", "R42", "if takesLocks then", "if false then"],
+    ["a process stays with a replica that it does not recognize", "R42", "if needsPrimary then", "if false then"],
     ["an address that comes back keeps its watched time", "R42", "if knewOther then", "if false then"],
     ["the longest grace is lost with the data", "R42", "isKnown and isNoted and 0 or known.graceMillis", "0"]
   ]),

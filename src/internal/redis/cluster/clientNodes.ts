@@ -106,7 +106,7 @@ class ClientNodes extends Router {
       now: this.now,
       epoch: this.epoch,
       unanswered: this.unanswered,
-      node: { name, hashTag },
+      node: { name, hashTag, refreshTopology: () => this.cluster.refreshSlotsCache() },
       clusterClient: { clientOfServer: () => this.serverOf(name), hasSlotOf }
     })
     return { serverClock, store }

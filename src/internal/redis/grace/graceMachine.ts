@@ -111,7 +111,8 @@ export const pollInput = (policy: Policy, state: State, now: number): Omit<AgeIn
     losesWithData: policy.losesWithData,
     expires: policy.trusts,
     isReadOnly: policy.trusts && !isUsed(state),
-    takesLocks: isUsed(state),
+    // A process that has only ever met a replica, and takes no locks, may be meant to inspect them there.
+    needsPrimary: isUsed(state) || server !== undefined,
     graceMillis: policy.millis
   }
 }

@@ -47,6 +47,8 @@ export interface Place {
   readonly noteKey: (skippedSlots: number) => string | undefined
   /** False once a caller's cluster client has followed the target's slot to another server. */
   readonly hasSlotOf: (target: Target) => boolean
+  /** In an idle process, nothing else shows that a cluster has failed over. */
+  readonly onRedirected?: (() => void) | undefined
 }
 
 const unidentified = "its `INFO` has no `run_id`. Use a server that reports one, such as Redis or Valkey"
@@ -120,7 +122,7 @@ export class Grace {
   )
 
   #poll(): void {
-    const { all, place: { name, noteKey, sender } } = this
+    const { all, place: { name, noteKey, onRedirected, sender } } = this
     const key = noteKey(this.state.skippedSlots)
     if (key === undefined) return this.apply({ _tag: "Unanswered" })
     Latch.closeUnsafe(this.#settled)
@@ -140,8 +142,10 @@ export class Grace {
     const onError = (error: BackendError): Effect.Effect<void> =>
       Effect.sync(() => {
         // A URL can name one shard of a cluster, which redirects the note's only key for good.
-        if (isRedirection(error) && name !== undefined) failure = { _tag: "Redirected" }
-        else if (isRedirection(error) || error.reason === "Refused" && !isRetryableInCluster(error)) {
+        if (isRedirection(error) && name !== undefined) {
+          failure = { _tag: "Redirected" }
+          onRedirected?.()
+        } else if (isRedirection(error) || error.reason === "Refused" && !isRetryableInCluster(error)) {
           failure = { _tag: "Refused", why: `Redis refuses the script for the key "${key}": ${messageOf(error.cause)}` }
         }
       })

@@ -6,6 +6,7 @@ import * as Layer from "effect/Layer"
 import { Dlock, RedisLayer } from "../../../../src/index.js"
 import { redis, redisWith, test } from "../../../support/faults.js"
 import type { RedisServer } from "../../../support/redisServer.js"
+import { until } from "../../../support/until.js"
 import { replicated } from "../topologies.js"
 
 const ttl = 300
@@ -59,5 +60,15 @@ describe("a quorum", () => {
       assert.include(yield* refusalOf([one, two, replica!], once), "is a replica")
       const clustered = yield* redisWith({ args: ["--cluster-enabled", "yes"] })
       assert.include(yield* refusalOf([one, two, clustered], once), "is one server of a cluster")
+    }))
+
+  test("A quorum works again once its replica has stopped, because that is only a member that is down", () =>
+    Effect.gen(function*() {
+      const { replicas: [replica] } = yield* replicated()
+      const context = yield* Layer.build(layerOn([yield* redis, yield* redis, replica!]))
+      const attempt = () => Effect.runPromiseExit(Effect.provide(once, context))
+      assert.include(String(yield* Effect.promise(attempt)), "is a replica")
+      yield* Effect.promise(() => replica!.kill())
+      yield* until(attempt, Exit.isSuccess, 10_000)
     }))
 })

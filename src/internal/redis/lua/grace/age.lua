@@ -89,16 +89,16 @@ end
 ---@param losesWithData boolean whether a missing note means that leases are missing too, as in a quorum
 ---@param expires boolean whether the note goes 40 days after its last use
 ---@param isReadOnly boolean whether the note stays as it is, unless the process has known another server
----@param takesLocks boolean whether the process must leave a replica. A monitor may be meant to use one
+---@param needsPrimary boolean whether the process must leave a replica
 ---@param graceMillis integer the grace of this process
 ---@return Age | Foreign | Unidentified | Replica
-return function(keys, known, losesWithData, expires, isReadOnly, takesLocks, graceMillis)
+return function(keys, known, losesWithData, expires, isReadOnly, needsPrimary, graceMillis)
   local info, replication = call("INFO", "server"), call("INFO", "replication")
   local run, ownFormer = string.match(info, "run_id:(%w+)"), string.match(replication, "master_replid2:(%w+)") or "0"
   if not run then return "Unidentified" end
   if string.find(replication, "role:slave", 1, true) then
     -- R40 (primaries only): a script that does not recognize the server may write nothing, and so not be refused.
-    if takesLocks then error("READONLY it is a replica", 0) end
+    if needsPrimary then error("READONLY This server is a replica.", 0) end
     return "Replica"
   end
   -- An ID of zeros, as Garnet's, stays the same through a restart.
