@@ -40,7 +40,7 @@ export interface Run {
   readonly fence: number
   /** By the clock of its process. */
   readonly startedAt: number
-  /** When its start was sent to the store, by the world's clock. */
+  /** When its start was sent to the store, and not refused, by the world's clock. */
   readonly claimedAt: number
   readonly start: Write | undefined
   readonly events: Array<RunEvent>
@@ -60,6 +60,8 @@ export class CronJudge {
   private readonly writes: Array<Write> = []
   /** Also those whose answer has never come. */
   private readonly offers: Array<Pick<Write, "record" | "isForRerun">> = []
+  /** When a record was first sent with an unknown outcome. Its process offers it again. */
+  private readonly mayBeStoredSince = new Map<CronRecord, number>()
   private readonly rerunning: Array<Process> = []
   /** The ticks of which the log says that they did not succeed. */
   private readonly reported = new Set<number>()
@@ -91,7 +93,11 @@ export class CronJudge {
         const isForRerun = offer?.record.state === "Running" && offer.record.isReopened === true &&
           this.rerunning.includes(process)
         if (offer !== undefined) this.offers.push({ record: offer.record, isForRerun })
-        return Effect.map(store.advance(key, offer), (answer) => {
+        const answered = Effect.tapError(store.advance(key, offer), ({ outcome }) =>
+          Effect.sync(() =>
+            offer && outcome === "Unknown" && this.mayBeStoredSince.getOrInsert(offer.record, sentAt)
+          ))
+        return Effect.map(answered, (answer) => {
           const times = { sentAt, answeredAt: this.world.now, storeTime: answer.now, isForRerun }
           if (this.edit !== undefined) this.edit.since ??= answer.now
           if (offer !== undefined) this.writes.push({ process, record: offer.record, ...times })
@@ -122,7 +128,8 @@ export class CronJudge {
     const { profile: { options, period }, world } = this
     const tick = scheduledAt.getTime()
     const start = this.writes.findLast((write) => write.process === process && write.record.state === "Running")
-    const times = { startedAt: process.now(), claimedAt: start?.sentAt ?? world.now, releasedAt: Infinity }
+    const claimedAt = start ? this.mayBeStoredSince.get(start.record) ?? start.sentAt : world.now
+    const times = { startedAt: process.now(), claimedAt, releasedAt: Infinity }
     const run: Run = { process, lease, tick, attempt, fence, start, events: [], hasExited: false, ...times }
     const name = nameOf(run)
     this.runs.push(run)

@@ -35,6 +35,12 @@ describe("a simulated cron job", () => {
     120_000
   )
 
+  it("R88: A repeat whose start was stored but not confirmed may run, although the lost attempt ends meanwhile", () => {
+    const outcome = run(971_897)
+    assert.isTrue(outcome.counts.has("not confirmed: advance"))
+    if (outcome.violation) assert.fail(report(outcome, " --cron"))
+  })
+
   it.each([6, 7])("The seed %i gives the same trace each time", (seed) => {
     const { trace } = run(seed, true)
     assert.isAbove(trace.length, 100)
