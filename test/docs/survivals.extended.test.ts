@@ -18,7 +18,9 @@ const edited = (code: string | undefined, from: string | RegExp, to: string) => 
 
 const [withEffect, withPromises] = listingsOf("docs/errors.md")
 const whenTold = `process.send("ready")\nawait once(process, "message")\nprocess.disconnect()`
-const longJob = `(process.send("start"), new Promise((end) => setTimeout(end, 66_000)).then(() => process.send("end")))`
+/** It notes its own start, because a busy test hears of that seconds later. */
+const longJob = `(console.log("began at " + Date.now()), process.send("start"),
+  new Promise((end) => setTimeout(end, 66_000)).then(() => process.send("end")))`
 const batch = "Array.from({ length: 200 }, (_, i) => i)"
 const lambda = listingsOf("docs/serverless.md")[1]!
 const charge = listingsOf("docs/locks.md")[1]!
@@ -103,9 +105,9 @@ describe.concurrent("the listings", () => {
       const worker = start(page, { redis }, context)
       await worker.next((message) => message === "start", 60_000)
       await using locks = DlockPromise.make({ url: redis.url, prefix })
-      const startedAt = performance.now()
-      expect(await locks.withLock(key, () => performance.now() - startedAt, { wait: Infinity })).toBeGreaterThan(64_000)
+      const grantedAt = await locks.withLock(key, () => Date.now(), { wait: Infinity })
       expect(await worker.exited, worker.output()).toEqual(succeeded)
+      expect(grantedAt - Number(/began at (\d+)/.exec(worker.output())?.[1])).toBeGreaterThan(64_000)
     })
   }
 
