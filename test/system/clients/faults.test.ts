@@ -31,6 +31,7 @@ import * as Separate from "../../support/process.js"
 import { keysInUse } from "../../support/redisSpy.js"
 import { callOf } from "../../support/scripts.js"
 import { until } from "../../support/until.js"
+import { replicated } from "../servers/topologies.js"
 import { clients, load } from "./clients.js"
 import "./preload.js"
 import type { Client } from "./packages/load.js"
@@ -209,15 +210,12 @@ const onNodeRedis = (url: string, options: Dlock.Options) => {
 
 test("G1, R49: the option `replicas` works on node-redis: a replica confirms a lock, or the call fails", () =>
   Effect.gen(function*() {
-    const [primary, replica] = yield* Effect.all([redis, redis])
-    const admin = yield* clientOf(replica.url)
-    yield* Effect.promise(() => admin.replicaof("127.0.0.1", primary.port))
-    yield* until(async () => String(await admin.info("replication")).includes("master_link_status:up"))
+    const { primary, replicas } = yield* replicated()
     const options = { replicas: { count: 1, timeout: 3_000 } }
     const context = yield* Layer.build(onNodeRedis(primary.url, options))
     const { withLock } = Context.get(context, Dlock.Dlock)
     yield* withLock(Effect.void, "k")
-    yield* Effect.promise(() => replica.stop())
+    yield* Effect.promise(() => replicas[0]!.stop())
     const error = yield* Effect.flip(withLock(Effect.void, "k"))
     assert.deepInclude({ ...error }, { reason: "Unconfirmed", outcome: "Unknown" })
   }))

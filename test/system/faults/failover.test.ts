@@ -22,6 +22,7 @@ import { longTtl } from "../../support/longTtl.js"
 import { mayBeLost } from "../../support/mayBeLost.js"
 import { allKeys } from "../../support/redisSpy.js"
 import { until } from "../../support/until.js"
+import { untilFollowing } from "../servers/topologies.js"
 
 /** The longest pause between two attempts to reconnect, 1.25 seconds, and the attempt. */
 const reconnect = 1_250 + slack
@@ -36,7 +37,7 @@ const setup = Effect.gen(function*() {
       await atPrimary.config("SET", "repl-diskless-sync-delay", "0")
       await atReplica.replicaof("127.0.0.1", primary.port)
     }),
-    until(async () => /master_link_status:up/.test(await atReplica.info("replication")))
+    untilFollowing(replica)
   )
   const promote = Effect.promise(() => atReplica.replicaof("NO", "ONE"))
   const goOver = Effect.gen(function*() {
@@ -125,7 +126,7 @@ describe.concurrent("a failover", () => {
       atMost("READONLY: the holder is told", told, ttl)
       assert.strictEqual(lost.reason, "Unreachable")
       // The old primary now replicates the new one.
-      yield* until(async () => /master_link_status:up/.test(await atPrimary.info("replication")))
+      yield* untilFollowing(primary)
       assert.deepStrictEqual(yield* Effect.promise(() => allKeys(primary.url, "*:fence")), ["dlock:lock:{k}:fence"])
       proxy.retarget(replica.port)
       const how = yield* settles(

@@ -5,7 +5,9 @@ import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as Latch from "effect/Latch"
 import * as Scope from "effect/Scope"
+import { monitorEventLoopDelay } from "node:perf_hooks"
 import type { Dlock } from "../../../src/index.js"
+import { timerLagMillis } from "../../../src/internal/timing/limits.js"
 import {
   atMost,
   commandTimeout,
@@ -16,6 +18,7 @@ import {
   serve,
   settles,
   slack,
+  tagOf,
   test,
   timed,
   untilWaiting
@@ -91,6 +94,17 @@ const begin = (dlock: Dlock.Service, blocker: Dlock.Service) =>
     return { scope, closing, extended, released, guarded, waiter, bounded }
   })
 
+/** G8: a waiter whose timer fires late asks once more, because Redis may have answered in time. */
+const waiterSettles = (what: string, waiter: Effect.Success<ReturnType<typeof begin>>["waiter"]) =>
+  Effect.gen(function*() {
+    const delays = monitorEventLoopDelay()
+    delays.enable()
+    const [exit, took] = yield* timed(Fiber.join(waiter))
+    delays.disable()
+    atMost(what, took, ttl + (delays.max / 1e6 >= timerLagMillis ? commandTimeout : 0) + slack)
+    return tagOf(exit)
+  })
+
 const settleWhatBegan = (
   { bounded, extended, guarded, released, scope, waiter }: Effect.Success<ReturnType<typeof begin>>,
   name: string
@@ -101,7 +115,7 @@ const settleWhatBegan = (
     scope: settles(`${name}: scope close`, commandTimeout + slack, Scope.close(scope, Exit.void)),
     guard: settles(`${name}: guard`, ttl + slack, guarded.guard(Effect.never)),
     bounded: settles(`${name}: waiter, wait 500`, 500 + slack, Effect.flatMap(Fiber.join(bounded), (exit) => exit)),
-    waiter: settles(`${name}: waiter`, ttl + slack, Effect.flatMap(Fiber.join(waiter), (exit) => exit))
+    waiter: waiterSettles(`${name}: waiter`, waiter)
   }, { concurrency: "unbounded" })
 
 const heals: ReadonlyArray<readonly [how: string, HealOptions]> = [

@@ -42,7 +42,7 @@ const quickSync = ["--repl-diskless-sync-delay", "0"]
 
 /** Waits until the replica is in sync with its primary. */
 export const untilFollowing = (replica: RedisServer): Effect.Effect<unknown> =>
-  ask(replica, (client) => waitFor(async () => /master_link_status:up/.test(await client.info("replication")), 20_000))
+  ask(replica, (client) => waitFor(async () => /master_link_status:up/.test(await client.info("replication")), 60_000))
 
 /** Makes the server a replica of the primary, and waits until it is in sync. */
 export const follow = (replica: RedisServer, primary: RedisServer): Effect.Effect<unknown> =>

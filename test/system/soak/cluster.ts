@@ -3,7 +3,7 @@ import * as Effect from "effect/Effect"
 import { slotOf } from "../../../src/internal/redis/driver/slots.js"
 import type { RedisServer } from "../../support/redisServer.js"
 import { waitFor } from "../../support/until.js"
-import { ask, clustered, moveSlots } from "../servers/topologies.js"
+import { ask, clustered, moveSlots, untilFollowing } from "../servers/topologies.js"
 import { aWhile, replacing } from "./deployment.js"
 import { movable } from "./movingNodes.js"
 import { processFaults } from "./processFaults.js"
@@ -47,7 +47,7 @@ const start: Topology["start"] = Effect.gen(function*() {
     yield* Effect.promise(() =>
       waitFor(() => Promise.all(all.map(ownersBy)), 60_000, (views) => new Set(views).size === 1)
     )
-    for (const replica of replicas) yield* until(replica, "INFO replication", /master_link_status:up/)
+    for (const replica of replicas) yield* untilFollowing(replica)
   })
 
   const promote = (primary: RedisServer, ...how: ReadonlyArray<string>) =>

@@ -47,7 +47,7 @@ export interface Place {
   readonly noteKey: (skippedSlots: number) => string | undefined
   /** False once a caller's cluster client has followed the target's slot to another server. */
   readonly hasSlotOf: (target: Target) => boolean
-  /** In an idle process, nothing else shows that a cluster has failed over. */
+  /** Reloads the map. In an idle process, a redirected poll is usually the first sign that a cluster has failed over. */
   readonly onRedirected?: (() => void) | undefined
 }
 

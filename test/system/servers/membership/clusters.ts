@@ -9,7 +9,7 @@ import { patience, redisWith } from "../../../support/faults.js"
 import type { RedisServer, RedisServerOptions } from "../../../support/redisServer.js"
 import { freePort } from "../../../support/redisServer.js"
 import { waitFor } from "../../../support/until.js"
-import { ask } from "../topologies.js"
+import { ask, untilFollowing } from "../topologies.js"
 
 export interface Node extends RedisServer {
   readonly id: string
@@ -101,10 +101,7 @@ export const meet = (members: ReadonlyArray<Node>) =>
   })
 
 export const replicate = (replica: Node, primary: Node) =>
-  Effect.andThen(
-    send(replica, "CLUSTER", "REPLICATE", primary.id),
-    untilAll([replica], async (client) => /master_link_status:up/.test(await client.info("replication")))
-  )
+  Effect.andThen(send(replica, "CLUSTER", "REPLICATE", primary.id), untilFollowing(replica))
 
 /** Divides the slots evenly among the first members. The others stay primaries without slots. */
 export const form = (members: ReadonlyArray<Node>, shards = members.length) =>
