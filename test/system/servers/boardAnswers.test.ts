@@ -12,6 +12,7 @@ import { redis, redisWith } from "../../support/redisServer.js"
 import { waitFor } from "../../support/until.js"
 import { runCli, startCli, viewerRules } from "../cli/support.js"
 import { boardFixture } from "./boardFixture.js"
+import { openDialog, press, rowOf, shows } from "./boardPage.js"
 import { addressesOf, ask, certificate, watched } from "./topologies.js"
 
 const { locks, open, run, server, startBoard, startBoardAt } = await boardFixture()
@@ -24,15 +25,9 @@ const forThisTest = <A>(resource: Effect.Effect<A, never, Scope.Scope>): Promise
   return Effect.runPromise(Scope.provide(resource, scope))
 }
 
-const rowOf = (page: Page, key: string) => page.locator("tbody tr").filter({ hasText: key })
-
-const shows = (page: Page, key: string, text: string | RegExp) => rowOf(page, key).getByText(text).waitFor()
-
-const openDialog = (page: Page, key: string) => rowOf(page, key).getByRole("button").click()
-
 /** Presses a button of the dialog, and returns what the dialog then says. */
 const answerTo = async (page: Page, name: "Ask to stop" | "Force"): Promise<string> => {
-  await page.getByRole("button", { name, exact: true }).click()
+  await press(page, name)
   return page.getByRole("status").filter({ hasText: /\w/ }).innerText()
 }
 

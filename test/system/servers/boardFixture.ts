@@ -1,5 +1,6 @@
 /** A server, a client that holds locks, and a browser, for the tests of `dlock board`. */
 import { afterAll, assert } from "@effect/vitest"
+import type { Lock } from "effect-dlock"
 import { Dlock } from "effect-dlock"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -10,6 +11,7 @@ import type { Page } from "playwright-core"
 import { onTestFinished } from "vitest"
 import { startRedis } from "../../support/redisServer.js"
 import { startCli } from "../cli/support.js"
+import { shows } from "./boardPage.js"
 import { startBrowser } from "./chromium.js"
 
 /** Call it at the top of a test file. Everything stops after the file's last test. */
@@ -59,5 +61,24 @@ export const boardFixture = async () => {
   }
 
   const startBoard = (...args: ReadonlyArray<string>) => startBoardAt(server.url, ...args)
-  return { server, locks, hold, run, startBoard, startBoardAt, open }
+
+  const namesOf = async (key: string, kind?: "semaphore") =>
+    (await locks.runPromise(Dlock.inspect(key, kind))).holders.map(({ metadata }) => metadata)
+
+  const job = (key: string, metadata: string, options?: Lock.Options) =>
+    run(Dlock.withLock(Effect.never, key, { metadata, ...options }))
+
+  const permit = (key: string, options: Lock.Options, work: Effect.Effect<void> = Effect.never) =>
+    Effect.flatMap(Dlock.semaphore(key, { permits: 4, ...options }), (semaphore) => semaphore.withPermits(1)(work))
+
+  /** A board with buttons, and a page that shows the holder of its only key. */
+  const boardWith = async (key: string, metadata: string, ...flags: ReadonlyArray<string>) => {
+    const holder = job(key, metadata)
+    const board = await startBoard(key, "--release", ...flags)
+    const page = await open(board.url)
+    await shows(page, key, metadata)
+    return { ...board, holder, page }
+  }
+
+  return { server, locks, hold, run, job, permit, namesOf, startBoard, startBoardAt, open, boardWith }
 }
