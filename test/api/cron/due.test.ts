@@ -3,7 +3,7 @@ import { assert, describe } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { storeError, test } from "./fleet.js"
 
-describe("R71: due ticks", () => {
+describe.concurrent("R71: due ticks", () => {
   test("One of the hosts runs each tick. Nobody queues, and between ticks nobody holds the lock", (fleet) =>
     Effect.gen(function*() {
       for (let i = 0; i < 3; i++) yield* fleet.host({ work: Effect.sleep("12 seconds"), maxDelay: "2 seconds" })
@@ -76,7 +76,7 @@ describe("R71: due ticks", () => {
     }))
 })
 
-describe("the start of a run", () => {
+describe.concurrent("the start of a run", () => {
   test("If its reply is lost, the job begins once a retry has returned it", ({ at, host, lines, starts }) =>
     Effect.gen(function*() {
       let losses = 3
@@ -109,7 +109,7 @@ describe("the start of a run", () => {
     }))
 })
 
-describe("a tick that waits", () => {
+describe.concurrent("a tick that waits", () => {
   const overdue = (lines: ReadonlyArray<string>) => lines.filter((line) => line.startsWith("has waited for `maxDelay`"))
 
   test("Behind a run that hangs, each process says so once, also one that starts later", (fleet) =>

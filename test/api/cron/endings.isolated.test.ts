@@ -26,7 +26,7 @@ const stops = {
 const deaf = (seconds: number) => Effect.uninterruptible(Effect.sleep(seconds * 1000))
 const slowFinalizer = Effect.addFinalizer(() => Effect.sleep("10 seconds"))
 
-describe("R72: success always counts", () => {
+describe.concurrent("R72: success always counts", () => {
   const works = {
     "an uninterruptible job": deaf(10),
     "an uninterruptible job with concurrent steps": Effect.uninterruptible(
@@ -57,7 +57,7 @@ test("A shutdown stops a loop of uninterruptible steps after the one that is und
     assert.strictEqual(steps, 1)
   }))
 
-describe("R72: a run that is not repeated", () => {
+describe.concurrent("R72: a run that is not repeated", () => {
   const failures: Record<string, NonNullable<HostOptions["work"]>> = {
     "fails": Effect.fail("broken"),
     "dies": Effect.die("broken"),
@@ -114,7 +114,7 @@ describe("R72: a run that is not repeated", () => {
     }))
 })
 
-describe("R72: `recover`", () => {
+describe.concurrent("R72: `recover`", () => {
   const interruptions = {
     "a shutdown": stops["a shutdown"],
     "the loss of its lock": stops["the loss of its lock"],
@@ -181,7 +181,7 @@ test("After a loss in an uninterruptible step, the forks stop at once, and `asse
     assert.deepStrictEqual([written, fleet.starts], [[], ["60/1", "60/2"]])
   }))
 
-describe("storing the end", () => {
+describe.concurrent("storing the end", () => {
   test("A shutdown while the start is being stored leaves the tick to the next process", (fleet) =>
     Effect.gen(function*() {
       const { shutDown } = yield* fleet.host({

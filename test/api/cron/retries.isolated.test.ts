@@ -21,7 +21,7 @@ const statusIn = ({ operator, key }: Fleet) =>
     return all[0]!
   })
 
-describe("`retry`", () => {
+describe.concurrent("`retry`", () => {
   test("R88: The delay doubles, the attempt counts up, no lock is held meanwhile, and `times` ends it", (fleet) =>
     Effect.gen(function*() {
       const { at, failing: gauge, host, isLocked, lines, starts } = fleet
@@ -182,7 +182,7 @@ describe("`retry`", () => {
     }))
 })
 
-describe("`rerun`", () => {
+describe.concurrent("`rerun`", () => {
   test("R88: It runs a failed tick after `maxDelay`, records the result, and ends the alert", (fleet) =>
     Effect.gen(function*() {
       const { at, failing: gauge, host, starts, state } = fleet
