@@ -4,7 +4,6 @@ import { assert } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as net from "node:net"
-import * as os from "node:os"
 import * as path from "node:path"
 import * as tls from "node:tls"
 import { Dlock, PubSubLayer, RedisLayer } from "../../../src/index.js"
@@ -13,6 +12,7 @@ import { redis, redisWith, serveLogged, test } from "../../support/faults.js"
 import { needsLinux } from "../../support/needs.js"
 import { freePort } from "../../support/redisServer.js"
 import { until } from "../../support/until.js"
+import { folder } from "../servers/topologies.js"
 
 const listening = (server: net.Server) =>
   Effect.acquireRelease(
@@ -26,7 +26,7 @@ const listening = (server: net.Server) =>
 
 test("A Unix socket, a user with the password as an option, and options in the query all connect", () =>
   Effect.gen(function*() {
-    const socket = path.join(os.tmpdir(), `dlock-${process.pid}.sock`)
+    const socket = path.join(yield* folder, "redis.sock")
     const { port } = yield* redisWith({
       args: ["--unixsocket", socket, "--user", "app", "on", ">pass", "~*", "&*", "+@all"]
     })

@@ -9,7 +9,7 @@ import * as http from "node:http"
 import { onTestFinished } from "vitest"
 import { freePort } from "../../support/redisServer.js"
 import { waitFor } from "../../support/until.js"
-import { viewerRules } from "../cli/support.js"
+import { runCli, viewerRules } from "../cli/support.js"
 import { boardFixture } from "./boardFixture.js"
 import { keysOf, openDialog, press, rowOf, says, shows } from "./boardPage.js"
 import { addressesOf, clustered } from "./topologies.js"
@@ -111,6 +111,20 @@ describe("a release on the board", () => {
     await press(page, "Force")
     await says(page, "Took the key from 2 holders. 1 no longer had the key, or had finished and left a reservation.")
     await waitFor(async () => (await namesOf("pool", "semaphore")).join() === "later")
+  })
+
+  it("A key in its `lockDelay` or under `hold` has the note of `dlock ls`, and can be forced", async () => {
+    run(Effect.andThen(Dlock.lock("shut/delayed", { ttl: 300, renew: false, lockDelay: "1 hour" }), Effect.never))
+    run(Dlock.singleton("shut/reserved", Effect.void, { hold: "1 hour" }))
+    const page = await open((await startBoard("shut/", "--release")).url)
+    const notes = { delayed: "1 expired lease, lockDelay ends in 59m", reserved: "1 reservation (a hold or a ticket)" }
+    for (const [key, note] of Object.entries(notes)) {
+      await Promise.all([shows(page, key, note), shows(page, key, / pid \d+ \((expired|reserved)\)$/)])
+      assert.include((await runCli(server.url, ["ls", `shut/${key}`])).stdout, note)
+      await openDialog(page, key).then(() => press(page, "Force"))
+      await says(page, "Took the key from 1 holder.").then(() => press(page, "Close"))
+      assert.isEmpty(await namesOf(`shut/${key}`))
+    }
   })
 
   it("It acts while six more tabs are open", async () => {

@@ -8,7 +8,7 @@ import { startRedis } from "../../support/redisServer.js"
 import { waitFor } from "../../support/until.js"
 import { runCli, startCli } from "../cli/support.js"
 import { boardFixture } from "./boardFixture.js"
-import { keysOf, openDialog, press, rowOf, says, shows } from "./boardPage.js"
+import { keysOf, openDialog, rowOf, shows } from "./boardPage.js"
 
 const { boardWith, hold, job, locks, namesOf, open, permit, run, server, startBoard, startBoardAt } =
   await boardFixture()
@@ -81,20 +81,6 @@ describe("what the board shows", () => {
     await shows(page, "after", "holder")
     assert.notInclude(await rowOf(page, "after").innerText(), "grace")
     await Promise.allSettled([before.release(), after.release()])
-  })
-
-  it("A key in its `lockDelay` or under `hold` has the note of `dlock ls`, and can be forced", async () => {
-    run(Effect.andThen(Dlock.lock("shut/delayed", { ttl: 300, renew: false, lockDelay: "1 hour" }), Effect.never))
-    run(Dlock.singleton("shut/reserved", Effect.void, { hold: "1 hour" }))
-    const page = await open((await startBoard("shut/", "--release")).url)
-    const notes = { delayed: "1 expired lease, lockDelay ends in 59m", reserved: "1 reservation (a hold or a ticket)" }
-    for (const [key, note] of Object.entries(notes)) {
-      await Promise.all([shows(page, key, note), shows(page, key, / pid \d+ \((expired|reserved)\)$/)])
-      assert.include((await runCli(server.url, ["ls", `shut/${key}`])).stdout, note)
-      await openDialog(page, key).then(() => press(page, "Force"))
-      await says(page, "Took the key from 1 holder.").then(() => press(page, "Close"))
-      assert.isEmpty(await namesOf(`shut/${key}`))
-    }
   })
 
   it("It gives the age of the queue, and claims none for a waiter", async () => {
