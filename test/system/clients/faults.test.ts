@@ -150,17 +150,22 @@ for (const [name, layer] of Object.entries(clients)) {
         atMost(`${name}: a call after a half-open connection`, again, 3_000)
       }))
 
-    test("G53: a call to a replica fails with READONLY, and the next call succeeds once the server is a primary", () =>
-      Effect.gen(function*() {
-        const { admin, server } = yield* setup
-        const dlock = yield* connect(server.url)
-        yield* Effect.promise(() => admin.replicaof("127.0.0.1", 1))
-        const error = yield* Effect.flip(Effect.scoped(dlock.once("k")))
-        assert.deepInclude({ ...error }, { reason: "RefusedForNow", outcome: "NotApplied" })
-        assert.include(error.message, "READONLY")
-        yield* Effect.promise(() => admin.replicaof("NO", "ONE"))
-        yield* Effect.scoped(dlock.once("k"))
-      }))
+    for (const which of ["first", "later"]) {
+      test(`G53: a ${which} call to a replica fails with READONLY, and the next succeeds once it is a primary`, () =>
+        Effect.gen(function*() {
+          const { admin, server } = yield* setup
+          const dlock = yield* connect(server.url)
+          if (which === "later") yield* Effect.scoped(dlock.once("k"))
+          yield* Effect.promise(() => admin.replicaof("127.0.0.1", 1))
+          const error = yield* Effect.flip(Effect.scoped(dlock.once("k")))
+          assert.deepInclude({ ...error }, { reason: "RefusedForNow" })
+          // R40: the first call follows a poll of the grace, whose refusal can end the socket before the call's reply.
+          if (which === "later") assert.deepInclude({ ...error }, { outcome: "NotApplied" })
+          assert.include(error.message, "READONLY")
+          yield* Effect.promise(() => admin.replicaof("NO", "ONE"))
+          yield* Effect.scoped(dlock.once("k"))
+        }))
+    }
 
     test("scripts are loaded again after SCRIPT FLUSH, even while a lock is held", () =>
       Effect.gen(function*() {
