@@ -318,12 +318,6 @@ describe("the ACL of docs/operations.md", () => {
               Effect.provide(Dlock.layer),
               Effect.provide(clients)
             )
-            // Only the library's own connection tracks hits.
-            const hit = Dlock.fanout("popular", Effect.void, { keep: "1 minute" })
-            const isTracked = Effect.promise(async () => /tracking_total_keys:1\b/.test(await admin.info()))
-            yield* Effect.repeat(Effect.andThen(hit, isTracked), { until: Boolean }).pipe(
-              Effect.provide(Dlock.layerRedis({ url: limited }))
-            )
           }))
         )
       )

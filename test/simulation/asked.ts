@@ -240,7 +240,9 @@ interface Known {
 
 /** The scripts of both versions, by hash and by text. */
 const byText = new Map<string, Known>([
-  ...libraries.flatMap(({ Lua }) => [Lua.age, Lua.canPin, Lua.run, Lua.runFlights, Lua.runReads, Lua.advance])
+  ...libraries.flatMap((
+    { Lua }
+  ) => [Lua.age, Lua.canPin, Lua.run, Lua.runFlights, Lua.runReads, Lua.recheck, Lua.advance])
     // The previous release lacks a script that is new.
     .filter((script) => script !== undefined)
     .flatMap((script): Array<[string, Known]> => [[script.sha, { script }], [wrap(script.lua), { script }]]),

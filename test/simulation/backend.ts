@@ -157,7 +157,6 @@ export class Backend {
   }
 
   private onChange(redisKey: string): void {
-    this.server.tracking.onChange(toText(redisKey))
     if (commonKeys.has(redisKey)) return
     this.views.delete(this.nameOf(redisKey))
   }

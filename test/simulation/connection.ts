@@ -4,7 +4,6 @@
  * is either lost or delivered at some later time. Every unanswered command is sent again on the next connection.
  */
 import type { Client } from "../../src/internal/redis/driver/clients.js"
-import type { OnReport, Reports } from "../../src/internal/redis/driver/driver.js"
 import type { Reply } from "../support/lua/interpreter.js"
 import { isError } from "../support/lua/interpreter.js"
 import { isTagged } from "./asked.js"
@@ -77,7 +76,7 @@ export class Connection {
   stream = this.makeStream()
 
   private makeStream() {
-    return { destroy: () => this.cut(), cork: () => {}, uncork: () => {}, listeners: new Set<OnReport>() }
+    return { destroy: () => this.cut(), cork: () => {}, uncork: () => {} }
   }
 
   on(event: string, handler: Handler): this {
@@ -149,26 +148,6 @@ export class Connection {
     world.count("stray replies")
     world.log(this.process.name, () => "gets the previous reply instead")
     return lastReply
-  }
-
-  readonly reports: Reports = (onReport) => {
-    const { listeners } = this.stream
-    listeners.add(onReport)
-    return () => void listeners.delete(onReport)
-  }
-
-  /** A report of client tracking travels with the replies, so it is late when they stall, and lost with the connection. */
-  report(key: string, epoch: number): void {
-    const { process, world } = this
-    if (epoch !== this.epoch || this.isSilent) return world.count("reports lost")
-    const sentAt = world.now
-    world.at(this.toClient.arrival(), () =>
-      process.arrive(() => {
-        if (epoch !== this.epoch) return world.count("reports lost")
-        world.count(world.now - sentAt > 50 ? "reports late" : "reports in time")
-        world.log(process.name, () => `hears that ${key} has changed`)
-        for (const listener of [...this.stream.listeners]) listener(key)
-      }))
   }
 
   /** Delivers a message from the server. `epoch` identifies the connection that the server believes is open. */

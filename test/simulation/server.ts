@@ -12,7 +12,6 @@ import { GraceJudge } from "./graceJudge.js"
 import { libraries } from "./library.js"
 import type { Process } from "./process.js"
 import type { CallRefusal } from "./refusals.js"
-import { Tracking } from "./tracking.js"
 import type { World } from "./world.js"
 
 /** A subscription, with the epoch in which the connection made it. */
@@ -54,7 +53,6 @@ export class Server {
   private behind = 0
   /** The hashes of the cached scripts. */
   readonly scripts = new Set<string>()
-  readonly tracking = new Tracking()
   readonly backend: Backend
   grace: GraceJudge
   private readonly ears = new Map<string, Ear>()
@@ -184,8 +182,6 @@ export class Server {
       this.grace.onRefused(connection.process, command)
       return refusal(this.refusesWith)
     }
-    const tracked = this.tracking.reply(command, connection, epoch)
-    if (tracked !== undefined) return tracked
     switch (name) {
       case "PING":
         return { ok: "PONG" }
@@ -328,7 +324,6 @@ export class Server {
     this.former = "0"
     this.backlog.length = 0
     this.scripts.clear()
-    this.tracking.clear()
     for (const channel of [...this.ears.keys()]) this.unsubscribe(channel)
   }
 }

@@ -56,8 +56,6 @@ export class World extends BaseWorld {
   isMixed = false
   /** The inboxes tell the scripts that they run in a cluster, and there are enough processes for that to matter (R68). */
   isCluster = false
-  /** The connections can read the reports of client tracking (R89). Otherwise a script serves every hit. */
-  hasReports = true
   /** Some processes have a second layer. */
   hasSecondLayers = false
   /** Locks that were handed over, and that no process has adopted yet. */

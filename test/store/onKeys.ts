@@ -16,7 +16,12 @@ export const onKeys = (lua: string, { clock, ears, log }: Names): string =>
   `local server = redis
 local function asPlayed(call, command, ...)
   if command == "TIME" then return server.call("LRANGE", "${clock}", 0, 1) end
-  if command == "PUBLISH" then return call("RPUSH", "${log}", ...) end
+  if command == "PUBLISH" then
+    local told = server.pcall("RPUSH", "${log}", ...)
+    if type(told) == "number" then return told end
+    -- A full server refuses the log, but would publish.
+    return string.find(told.err, "^OOM") and 1 or call("RPUSH", "${log}", ...)
+  end
   if command ~= "PUBSUB" then return call(command, ...) end
   local _, inbox = ...
   return { inbox, server.call("SISMEMBER", "${ears}", inbox) }

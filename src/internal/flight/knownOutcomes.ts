@@ -2,10 +2,8 @@
  * The cached results that this process reads again and again. A read names the run that it knows, and the store
  * sends no payload if that is still the cached one (R66, hits are reads). So the store decides about every hit.
  */
-import type { Found } from "../port/flightStore.js"
+import type { Known } from "../port/flightStore.js"
 import { isSuccess } from "./payload.js"
-
-export type Known = Pick<Found, "run" | "payload">
 
 /** An entry takes about this much, however short its payload is. */
 const lengthMin = 1_024
@@ -37,12 +35,6 @@ export class KnownOutcomes {
 
   get(id: string): Known | undefined {
     return this.byId.get(id)?.outcome
-  }
-
-  /** Whether it is read often enough for the store to watch it (R89, tracked hits). */
-  isPopular(id: string, now: number): boolean {
-    const entry = this.byId.get(id)
-    return entry?.outcome !== undefined && now - entry.readAt < inUseMillis
   }
 
   onRead(id: string, outcome: Known | undefined, now: number): void {

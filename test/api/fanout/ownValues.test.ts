@@ -49,6 +49,8 @@ describe("a large cached result", () => {
     Effect.gen(function*() {
       const [stores, lengths] = [yield* makeStores({}), [] as Array<number>]
       const flights = Object.create(stores.flights, {
+        // Rechecks carry no payload at all, so these tests are about full reads.
+        recheck: { value: undefined },
         readCached: {
           value: (request: CacheRequest) =>
             Effect.tap(

@@ -394,10 +394,10 @@ export class FlightJudge {
     if (run !== undefined) this.cache.onServed(process, run)
   }
 
-  /** The callers of a tracked hit are judged like any others (R89, tracked hits). */
+  /** The callers of a rechecked hit are judged like any others (R89, rechecks). */
   onRechecked(process: Process, answer: Found | BackendError | undefined): void {
     if (answer?._tag !== "Found") return this.world.count(answer ? "rechecks that failed" : "rechecks overtaken")
-    this.world.count("tracked hits")
+    this.world.count("rechecked hits")
     this.cache.onServed(process, runOf(answer.payload))
   }
 

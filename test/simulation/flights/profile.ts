@@ -86,7 +86,7 @@ export const staleCache: Partial<FlightProfile> = {
   endless: true
 }
 
-/** A result is read many times before it is forgotten or too old, so most hits are tracked (R89, tracked hits). */
+/** A result is read many times before it is forgotten or too old, so most hits are rechecks (R89). */
 export const popularCache: Partial<FlightProfile> = {
   ...{ ids: 1, idleMillis: 100, endless: false, slow: 0, forgets: 0.02, limits: 0, lateFinishes: 0.1 },
   ...{ keeps: 1, keepMillisMin: 1_000, keepMillisMax: 4_000, stales: 0.2, accepts: 0.02, sizes: [0] }

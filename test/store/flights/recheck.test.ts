@@ -3,7 +3,6 @@ import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import type { RecheckRequest } from "../../../src/internal/port/flightStore.js"
 import { redis as redisServer } from "../../support/redisServer.js"
-import { withClient } from "../../support/redisSpy.js"
 import { redis } from "../backends.js"
 import { long } from "../clients.js"
 import type { Client } from "./clients.js"
@@ -17,25 +16,20 @@ const recheck = ({ id, store }: Client, outcome = known) =>
     if (!store.recheck?.({ id, known: outcome, waitsForConnection: true, onAnswer })) onAnswer(undefined)
   })
 
-const readPopular = ({ store }: Client, id: string) =>
+const readKnown = ({ store }: Client, id: string) =>
   store.readCached({
     ...{ id, keepMillis: long, staleMillis: 0, maxAgeMillis: long, ttlMillis: long },
-    ...{ acceptsFailure: false, waitsForConnection: true, isPopular: true }
+    ...{ acceptsFailure: false, waitsForConnection: true, known }
   })
 
-const track = (client: Client) =>
-  Effect.repeat(Effect.suspend(() => Effect.andThen(readPopular(client, client.id), recheck(client))), {
-    until: (found) => found !== undefined
-  })
-
-/** `a` tracks the outcome that `b` has cached. */
+/** `a` knows the outcome that `b` has cached. */
 const setup = Effect.gen(function*() {
   const { url } = yield* redisServer
   const { a, b } = yield* world(redis(url))
   yield* b.join("A")
   yield* b.finish("A", "x", { keep: long })
-  yield* track(a)
-  return { a, b, url }
+  yield* readKnown(a, a.id)
+  return { a, b }
 })
 
 describe("recheck", () => {
@@ -66,24 +60,9 @@ describe("recheck", () => {
           const clients = yield* setup
           yield* change(clients[by])
           assert.isUndefined(yield* recheck(clients.a))
-          yield* readPopular(clients.a, clients.a.id)
+          yield* readKnown(clients.a, clients.a.id)
           assert.isUndefined(yield* recheck(clients.a))
         }))
     }
   }
-
-  it.live("R89: Redis tracks at most 20,000 keys for a store, and a report makes room", () =>
-    Effect.gen(function*() {
-      const { a, url } = yield* setup
-      const tracked = Effect.promise(() =>
-        withClient(url, async (client) => Number(/tracking_total_keys:(\d+)/.exec(await client.info())?.[1]))
-      )
-      const ids = Array.from({ length: 20_100 }, (_, i) => `${i}`)
-      yield* Effect.forEach(ids, (id) => readPopular(a, id), { concurrency: 200, discard: true })
-      assert.strictEqual(yield* tracked, 20_000)
-      yield* a.store.forget(a.id)
-      assert.strictEqual(yield* tracked, 19_999)
-      yield* readPopular(a, "another")
-      assert.strictEqual(yield* tracked, 20_000)
-    }), 60_000)
 })

@@ -22,7 +22,7 @@ const [clock, ears, log] = ["test:clock", "test:ears", "test:log"]
 const scripts = [
   ...[Lua.acquire, Lua.refresh, Lua.leave, Lua.lower, Lua.raiseFence, Lua.revoke, Lua.inspect],
   ...[Lua.join, Lua.refreshFlights, Lua.finish, Lua.refuse, Lua.leaveFlight, Lua.fetch, Lua.forget],
-  ...[Lua.readCached, Lua.confirm]
+  ...[Lua.readCached, Lua.recheck, Lua.confirm]
 ] as ReadonlyArray<Script<any, unknown>>
 
 const lockKeys = (n: number): Lua.LockKeys => {
@@ -211,6 +211,13 @@ const step = FastCheck.oneof(
       acceptsFailure: FastCheck.boolean(),
       knownRun: FastCheck.oneof(FastCheck.constant(""), token)
     }).map((given) => () => given)
+  ),
+  script(
+    1,
+    Lua.recheck,
+    FastCheck.array(one, { minLength: 1 }).map((all) => () => ({
+      flights: all.map((n) => [flightKeys(n)[0]] as const)
+    }))
   ),
   script(1, Lua.refuse, FastCheck.record({ flight: one.map(flightKeys), token }).map((given) => () => given)),
   script(

@@ -105,21 +105,20 @@ describe("a flight", () => {
       assert.strictEqual(await finishesAlone(17_000), 5)
     }))
 
-  it("R89: A tracked hit costs a `TIME`, which up to 32 callers share", () =>
+  it("R89: A repeated hit costs a recheck, which up to 32 callers share", () =>
     withServices(1, async (_, url, [service]) => {
       const hit = Dlock.fanout("id", Effect.void, { keep: "1 hour" })
       const hits = Effect.forEach(callers, () => hit, { concurrency: "unbounded" })
       const costsOf = async (effect: Effect.Effect<unknown, unknown, Dlock.Dlock>) =>
         others((await watchAsked(url, () => service!.runPromise(effect))).asked)
-      // A script serves one hit a second, so an attempt can meet it.
-      await waitFor(() => costsOf(hit), undefined, (asked) => isDeepStrictEqual(asked, { time: 1 }))
-      const { time, ...rest } = await waitFor(() => costsOf(hits), undefined, (asked) => !asked["fetchCached"])
-      assert.deepStrictEqual([time, rest], [Math.ceil(callers.length / 32), {}])
+      // One hit a second is a full read, so an attempt can meet it.
+      await waitFor(() => costsOf(hit), undefined, (asked) => isDeepStrictEqual(asked, { recheck: 1 }))
+      const { recheck, ...rest } = await waitFor(() => costsOf(hits), undefined, (asked) => !asked["fetchCached"])
+      assert.deepStrictEqual([recheck, rest], [Math.ceil(callers.length / 32), {}])
     }))
 
-  it("Without tracking, a cached or stale answer costs one command, and a thousand at once cost two", () =>
-    withServices(1, async (admin, url, [service]) => {
-      await admin.call("ACL", "SETUSER", "default", "-client")
+  it("A stale answer or a first hit costs one command, and a thousand at once cost two", () =>
+    withServices(1, async (_, url, [service]) => {
       const commandsOf = async (effect: Effect.Effect<unknown, unknown, Dlock.Dlock>) =>
         others((await watchAsked(url, () => service!.runPromise(effect))).asked)
       const cached = Dlock.fanout("id", Effect.void, { keep: "1 hour" })

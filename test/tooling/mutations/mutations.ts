@@ -41,10 +41,9 @@ export const mutations: ReadonlyArray<Mutation> = [
   ...inFile("flights/readCached.lua", [
     ["every call repeats a failed refresh", "R56", "or 0) > now then", "or 0) < 0 then"]
   ]),
-  ...inRedis("flights/tracking.ts", [
-    ["a report leaves its outcome tracked", "R89", "this.entries.delete(name.key)", "this.entries.has(name.key)"],
-    ["tracked outcomes outlast their connection", "R89", "if (epoch !== this.epoch) this.close()", ""],
-    ["a tracked outcome does not age", "R89", "= serverMillis - entry.cached.finishedAt", "= 0 * serverMillis"]
+  ...inRedis("flights/rechecks.ts", [
+    ["a recheck accepts any run", "R89", "if (run !== known.run || ageMillis", "if (ageMillis"],
+    ["a rechecked outcome does not age", "R89", "= serverMillis - finishedAt", "= 0 * serverMillis"]
   ]),
   ...inFile("flights/lib/flight.lua", [
     [

@@ -18,7 +18,7 @@ import type { BatchRequest } from "../sending/request.js"
 import { tooLate } from "../sending/request.js"
 import type { ScriptServer } from "../sending/scriptServer.js"
 import type { Sender } from "../sending/sender.js"
-import type { Tracking } from "./tracking.js"
+import type { Rechecks } from "./rechecks.js"
 
 /** What these requests need of their store. */
 export interface Context {
@@ -32,7 +32,7 @@ export interface Context {
   readonly commandTimeoutMillis: number
   readonly keysOf: (id: string) => Lua.FlightKeys
   readonly leave: FlightStore["leave"]
-  readonly tracking: Tracking | undefined
+  readonly rechecks: Rechecks
 }
 
 export class ReadCached implements BatchRequest<Lua.ReadCachedInput, CacheAnswer, CacheAnswer> {
@@ -43,13 +43,10 @@ export class ReadCached implements BatchRequest<Lua.ReadCachedInput, CacheAnswer
   readonly keys: readonly [Lua.CacheKeys]
   readonly waitsForConnection: boolean
 
-  private readonly onAnswer: ReturnType<Tracking["onRead"]>
-
-  constructor(context: Context, private readonly request: CacheRequest) {
+  constructor(private readonly context: Context, private readonly request: CacheRequest) {
     const [state, , , outcomes] = context.keysOf(request.id)
-    this.onAnswer = context.tracking?.onRead(request, state)
     this.keys = [[state, outcomes]]
-    this.token = request.knownRun ?? ""
+    this.token = request.known?.run ?? ""
     this.waitsForConnection = request.waitsForConnection
   }
 
@@ -63,7 +60,7 @@ export class ReadCached implements BatchRequest<Lua.ReadCachedInput, CacheAnswer
   }
 
   read(answer: CacheAnswer, serverMillis: number): Effect.Effect<CacheAnswer> {
-    this.onAnswer?.(answer, serverMillis)
+    this.context.rechecks.onRead(this.request.known, this.keys[0][0], answer, serverMillis)
     return Effect.succeed(answer)
   }
 }

@@ -109,7 +109,7 @@ export const make = (options: Options): FlightStore => {
     leave,
     confirm,
     readCached: (request) => sender.send(new ReadCached(context, request)),
-    recheck: options.tracking?.recheck,
+    recheck: options.rechecks.recheck,
     forget,
     inspect,
     fetch

@@ -1,7 +1,8 @@
-/** R89 (tracked hits) on real servers. */
+/** R89 (rechecks) on real servers. */
 import { assert, describe } from "@effect/vitest"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
 import { Dlock, PubSubLayer, RedisLayer } from "../../../src/index.js"
@@ -16,7 +17,6 @@ import {
   nothingUnhandled,
   proxyTo,
   redis,
-  redisWith,
   serve,
   serveClients,
   serveLogged,
@@ -25,9 +25,9 @@ import {
   test,
   timed
 } from "../../support/faults.js"
-import { needsRedis7 } from "../../support/needs.js"
-import { commandCounts, withClient } from "../../support/redisSpy.js"
-import { scriptsDuring, untilTracked } from "../../support/trackedHits.js"
+import { fullReadsDuring, fullReadsOf, untilRechecked } from "../../support/rechecks.js"
+import { withClient } from "../../support/redisSpy.js"
+import { scriptsRun } from "../../support/scripts.js"
 import { runForkedFibers, until } from "../../support/until.js"
 import { clustered, watched } from "../servers/topologies.js"
 
@@ -37,7 +37,7 @@ const [state, , , outcomes] = flightKeysOf("id", "dlock")
 
 const readOf = (dlock: Dlock.Service) => (value: string) => dlock.fanout("id", Effect.succeed(value), { keep })
 
-/** `far` reaches Redis through the proxy, and tracks the result "old". */
+/** `far` reaches Redis through the proxy, and rechecks the result "old". */
 const setup = (options: ServiceOptions = patient) =>
   Effect.gen(function*() {
     yield* nothingUnhandled
@@ -48,22 +48,22 @@ const setup = (options: ServiceOptions = patient) =>
       yield* serve(server.url, patient)
     ]
     const read = readOf(far)
-    const track = untilTracked(server.url, read("old"))
-    yield* track
-    return { admin, close, far, near, proxy, read, server, track }
+    const warm = untilRechecked(server.url, read("old"))
+    yield* warm
+    return { admin, close, far, near, proxy, read, server, warm }
   })
 
-describe("a tracked hit", () => {
-  test("R89: Repeated hits run one script a second, and concurrent ones share a `TIME`", () =>
+describe("a rechecked hit", () => {
+  test("R89: Repeated hits make one full read a second, and concurrent ones share a script", () =>
     Effect.gen(function*() {
-      const { read, server: { url } } = yield* setup()
-      const [scripts, took] = yield* timed(scriptsDuring(url, Effect.replicateEffect(read("new"), 200)))
-      assert.isAtMost(scripts, 1 + took / 1_000)
-      const times = Effect.promise(async () => (await commandCounts(url))["time"] ?? 0)
-      const before = yield* times
+      const { admin, read, server: { url } } = yield* setup()
+      const [reads, took] = yield* timed(fullReadsDuring(url, Effect.replicateEffect(read("new"), 200)))
+      assert.isAtMost(reads, 1 + took / 1_000)
+      const scripts = Effect.promise(() => scriptsRun(admin))
+      const before = yield* scripts
       const values = yield* Effect.replicateEffect(read("new"), 320, { concurrency: "unbounded" })
       assert.deepStrictEqual(new Set(values), new Set(["old"]))
-      assert.isAtMost((yield* times) - before, 20)
+      assert.isAtMost((yield* scripts) - before, 20)
     }))
 
   test("G92, R89: It works with a `keyPrefix`", () =>
@@ -71,15 +71,18 @@ describe("a tracked hit", () => {
       const { url } = yield* redis
       const prefixed = serve(`${url}?keyPrefix=app:`, patient)
       const [{ dlock }, { dlock: other }] = [yield* prefixed, yield* prefixed]
-      yield* untilTracked(url, readOf(dlock)("old"))
+      yield* untilRechecked(url, readOf(dlock)("old"))
       yield* other.forget("id")
       assert.strictEqual(yield* readOf(dlock)("new"), "new")
     }))
 
-  test("G92, R89: A call after `forget` waits for the report that is still in transit", () =>
+  test("G92, R89: A call after `forget` does not share a recheck that was sent before it", () =>
     Effect.gen(function*() {
-      const { near, proxy, read } = yield* setup()
+      const { admin, near, proxy, read } = yield* setup()
+      const before = yield* Effect.promise(() => scriptsRun(admin))
       proxy.stallDown()
+      yield* Effect.forkChild(read("new"))
+      yield* until(async () => await scriptsRun(admin) > before)
       yield* near.forget("id")
       const later = yield* Effect.forkChild(read("new"))
       yield* runForkedFibers
@@ -111,15 +114,15 @@ describe("a tracked hit", () => {
 
   test("R89: Each caller applies its own `keep`, `stale` and `accept`", () =>
     Effect.gen(function*() {
-      const { far, read, track } = yield* setup()
+      const { far, read, warm } = yield* setup()
       const call = (value: string, options: Parameters<typeof far.fanout<string, never, never>>[2]) =>
         far.fanout("id", Effect.succeed(value), options)
       assert.strictEqual(yield* call("rejected", { keep, accept: (value) => value !== "old" }), "rejected")
-      yield* Effect.andThen(track, Effect.sleep(20))
+      yield* Effect.andThen(warm, Effect.sleep(20))
       assert.strictEqual(yield* call("revalidated", { keep: 10, stale: keep }), "rejected")
       yield* Effect.repeat(call("revalidated", { keep, stale: keep }), { until: (value) => value === "revalidated" })
       yield* far.forget("id")
-      yield* Effect.andThen(track, Effect.sleep(20))
+      yield* Effect.andThen(warm, Effect.sleep(20))
       assert.strictEqual(yield* read("unused"), "old")
       assert.strictEqual(yield* call("younger", { keep: 10 }), "younger")
     }))
@@ -128,7 +131,7 @@ describe("a tracked hit", () => {
     Effect.gen(function*() {
       const { far, read, server } = yield* setup()
       yield* far.forget("id")
-      yield* untilTracked(server.url, far.fanout("id", Effect.succeed("brief"), { keep: 400 }))
+      yield* untilRechecked(server.url, far.fanout("id", Effect.succeed("brief"), { keep: 400 }))
       yield* Effect.sleep(410)
       assert.strictEqual(yield* read("new"), "new")
     }))
@@ -144,10 +147,10 @@ describe("a tracked hit", () => {
       assert.deepStrictEqual(yield* Effect.all(calls, { concurrency: 2 }), ["first", "first"])
     }))
 
-  for (const loss of ["a flush", "an eviction", "a `forget` whose report is lost", "a restart"] as const) {
-    test(`R89: It is not served after ${loss}, and tracking resumes`, () =>
+  for (const loss of ["a flush", "an eviction", "`SWAPDB`", "a restart"] as const) {
+    test(`R89: It is not served after ${loss}, and rechecks resume`, () =>
       Effect.gen(function*() {
-        const { admin, near, proxy, read, server, track } = yield* setup()
+        const { admin, near, read, server, warm } = yield* setup()
         if (loss === "a flush") yield* Effect.promise(() => admin.flushall())
         else if (loss === "a restart") yield* Effect.promise(() => server.restart())
         else if (loss === "an eviction") {
@@ -156,30 +159,28 @@ describe("a tracked hit", () => {
           yield* until(async () => await admin.exists(state) === 0)
           yield* Effect.promise(() => admin.config("SET", "maxmemory", "0"))
         } else {
-          proxy.stallDown()
-          yield* near.forget("id")
-          proxy.heal()
+          yield* Effect.promise(() => admin.swapdb(0, 1))
         }
         assert.strictEqual(yield* read("new"), "new")
-        yield* track
+        yield* warm
         yield* near.forget("id")
         assert.strictEqual(yield* read("newer"), "newer")
       }))
   }
 
-  test("R89: After a failover by Sentinel, the new primary reports the changes", () =>
+  test("R89: After a failover by Sentinel, rechecks go to the new primary", () =>
     Effect.gen(function*() {
       const { name, primary, replicas: [replica], sentinels } = yield* watched({ sentinels: 1 })
       const sentinel = { name, sentinels: sentinels.map(({ port }) => ({ host: "127.0.0.1", port })) }
       const read = readOf((yield* serve(primary.url, { ...patient, sentinel })).dlock)
-      yield* untilTracked(primary.url, read("old"))
+      yield* untilRechecked(primary.url, read("old"))
       yield* Effect.promise(() => primary.kill())
       yield* until(() => withClient(replica!.url, (client) => client.info()), (info) => info.includes("role:master"))
       const { dlock: near } = yield* serve(replica!.url, patient)
       for (const value of ["new", "newer"]) {
         yield* near.forget("id")
         assert.strictEqual(yield* read(value), value)
-        yield* untilTracked(replica!.url, read(value))
+        yield* untilRechecked(replica!.url, read(value))
       }
     }))
 
@@ -194,24 +195,53 @@ describe("a tracked hit", () => {
         const calls = Effect.all([Effect.exit(read("new")), alone, alone], { concurrency: 3 })
         const [[exit, ...values], took] = yield* timed(calls)
         assert.deepStrictEqual([tagOf(exit), ...values], ["BackendError", 1, 1])
-        atMost("tracked hits without Redis", took, commandTimeout + slack)
+        atMost("rechecked hits without Redis", took, commandTimeout + slack)
       }))
   }
 
-  test("R89: The probe does not close a connection whose round trip takes a third of `commandTimeout`", () =>
+  test("G92, R89: A primary that is paused for a switch-over does not serve what its successor has forgotten", () =>
     Effect.gen(function*() {
-      const server = yield* redis
-      const proxy = yield* proxyTo(server)
-      const { commands, dlock } = yield* serve(proxy.url, { ...patient, commandTimeout: 900 })
-      const read = readOf(dlock)("old")
-      yield* read
-      const socket = commands.stream
-      proxy.delay(150)
-      yield* Effect.replicateEffect(read, 7)
-      proxy.delay(0)
-      yield* untilTracked(server.url, read)
-      assert.strictEqual(commands.stream, socket)
+      const { admin, read } = yield* setup({})
+      yield* Effect.promise(() => admin.call("CLIENT", "PAUSE", 60_000, "WRITE"))
+      assert.strictEqual(tagOf(yield* Effect.exit(read("new"))), "BackendError")
     }))
+
+  test("R8, R89: A key that Redis refuses fails only its own call", () =>
+    Effect.gen(function*() {
+      const { admin, far, read, server } = yield* setup()
+      const calls = [read("old"), far.fanout("other", Effect.succeed("other"), { keep })]
+      yield* untilRechecked(server.url, Effect.all(calls))
+      yield* Effect.promise(() => admin.set(state, "foreign"))
+      const exits = yield* Effect.forEach(calls, Effect.exit, { concurrency: 2 })
+      assert.deepStrictEqual([tagOf(exits[0]!), exits[1]], ["BackendError", Exit.succeed("other")])
+    }))
+
+  test("R55, R89: It does not overtake the finish of a run that its process has just served", () =>
+    Effect.gen(function*() {
+      const { far, read, server } = yield* setup()
+      for (let round = 0; round < 5; round++) {
+        const value = `${round}`
+        const replace = far.fanout("id", Effect.succeed(value), { keep, accept: (found) => found === value })
+        assert.strictEqual(yield* Effect.andThen(replace, read("unused")), value)
+        yield* untilRechecked(server.url, read("unused"))
+      }
+    }))
+
+  const others = {
+    "RESP2": (url: string) => serve(`${url}?protocol=2`, patient),
+    "a caller's client": (url: string) =>
+      Effect.flatMap(Effect.all([clientOf(url), clientOf(url)]), (clients) => serveClients(...clients, patient))
+  }
+  for (const [name, start] of Object.entries(others)) {
+    test(`G92, R89: It works with ${name}`, () =>
+      Effect.gen(function*() {
+        const { near, server: { url } } = yield* setup()
+        const read = readOf((yield* start(url)).dlock)
+        yield* untilRechecked(url, read("old"))
+        yield* near.forget("id")
+        assert.strictEqual(yield* read("new"), "new")
+      }))
+  }
 
   test("R89: An interrupted reader runs no job, and does not affect the others", () =>
     Effect.gen(function*() {
@@ -236,7 +266,7 @@ describe("a tracked hit", () => {
       assert.deepStrictEqual(exits.map(tagOf), ["BackendError", "BackendError"])
     }))
 
-  test("R89: Layers on one connection each get their reports", () =>
+  test("R89: Layers on one connection each see their own prefix", () =>
     Effect.gen(function*() {
       const { url } = yield* redis
       const clients = yield* Layer.build(Layer.provideMerge(PubSubLayer.layer, RedisLayer.layer({ url })))
@@ -248,10 +278,10 @@ describe("a tracked hit", () => {
           )
         ))
       const readAll = (value: string) => Effect.forEach(layers, (dlock) => readOf(dlock)(value))
-      yield* untilTracked(url, readAll("old"))
+      yield* untilRechecked(url, readAll("old"))
       yield* layers[0]!.forget("id")
       assert.deepStrictEqual(yield* readAll("new"), ["new", "new", "old"])
-      yield* untilTracked(url, readAll("new"))
+      yield* untilRechecked(url, readAll("new"))
       yield* layers[2]!.forget("id")
       assert.deepStrictEqual(yield* readAll("newer"), ["new", "new", "newer"])
     }))
@@ -267,30 +297,16 @@ describe("a tracked hit", () => {
     }))
 })
 
-describe("without tracking", () => {
+describe("without rechecks", () => {
   const through = (rewrite: (command: Command) => Command) =>
     Effect.gen(function*() {
       const server = yield* redis
       return { at: [server.url], ...yield* serveLogged((yield* commandProxy(server, rewrite)).url, patient) }
     })
-  const denying = (rule: string) =>
-    Effect.gen(function*() {
-      const { url } = yield* redisWith({ args: ["--user", "default", "on", "nopass", "~*", "&*", "+@all", rule] })
-      return { at: [url], ...yield* serveLogged(url, patient) }
-    })
-  const noReplicationId = `return (redis.call("INFO"):gsub("master_replid[^\\n]*\\n", ""))`
   const hasTwoSlots = (command: Command) =>
     new Set(keysOfScript(command)?.map((key) => /{.*?}/.exec(key)?.[0])).size > 1
 
   const setups = {
-    "RESP2": Effect.gen(function*() {
-      const { url } = yield* redis
-      return { at: [url], ...yield* serveLogged(`${url}?protocol=2`, patient) }
-    }),
-    "a caller's client": Effect.gen(function*() {
-      const { url } = yield* redis
-      return { at: [url], lines: [], ...yield* serveClients(yield* clientOf(url), yield* clientOf(url), patient) }
-    }),
     "a cluster": Effect.gen(function*() {
       const { primaries } = yield* clustered()
       const cluster = { nodes: primaries.map(({ port }) => ({ host: "127.0.0.1", port })) }
@@ -300,32 +316,28 @@ describe("without tracking", () => {
       const at = (yield* Effect.replicateEffect(redis, 3)).map(({ url }) => url)
       return { at, ...yield* serveLogged(at[0]!, { ...patient, quorum: at }) }
     }),
-    "a server without a replication ID": through((command) =>
-      /^info$/i.test(command[0]!) ? ["EVAL", noReplicationId, "0"] : command
+    "a server that does not identify itself": through((command) =>
+      /^info$/i.test(command[0]!) ? refusal("NOPERM this user has no permissions to run the 'info' command") : command
     ),
     "a proxy that refuses keys of two slots": through((command) =>
       hasTwoSlots(command) ? refusal("CROSSSLOT Keys in request don't hash to the same slot") : command
-    ),
-    "an ACL without `client|tracking`": denying("-client|tracking"),
-    "an ACL without `client|caching`": denying("-client|caching")
+    )
   }
 
   for (const [name, start] of Object.entries(setups)) {
-    test(`R89: With ${name}, a script serves each hit, and nothing is logged`, (context) =>
+    test(`R89: With ${name}, each hit is a full read, and nothing is logged`, () =>
       Effect.gen(function*() {
-        if (name.includes("ACL")) needsRedis7(context, "rules that deny a subcommand")
         yield* nothingUnhandled
         const { at, dlock, lines } = yield* start
-        const read = readOf(dlock)
+        const read = (value: string) =>
+          Effect.forEach(["a", "b"], (id) => dlock.fanout(id, Effect.succeed(value), { keep }), { concurrency: 2 })
         yield* read("old")
         const logged = lines.length
         yield* Effect.replicateEffect(read("old"), 20)
-        const scripts = Effect.promise(async () =>
-          (await Promise.all(at.map(commandCounts))).reduce((sum, counts) => sum + (counts["evalsha"] ?? 0), 0)
-        )
-        const before = yield* scripts
-        assert.deepStrictEqual(new Set(yield* Effect.replicateEffect(read("new"), 20)), new Set(["old"]))
-        assert.isAtLeast((yield* scripts) - before, 20)
+        const reads = Effect.map(Effect.forEach(at, fullReadsOf), (counts) => counts.reduce((a, b) => a + b))
+        const before = yield* reads
+        assert.deepStrictEqual(new Set((yield* Effect.replicateEffect(read("new"), 20)).flat()), new Set(["old"]))
+        assert.isAtLeast((yield* reads) - before, 40)
         assert.deepStrictEqual(lines.slice(logged), [])
       }))
   }
