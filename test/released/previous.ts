@@ -5,10 +5,10 @@ import * as fs from "node:fs"
 import { fileURLToPath } from "node:url"
 
 /** Of the edition for Effect 4. That for Effect 3 differs only in its major version. */
-export const version = "4.20.0"
+export const version = "4.21.0"
 
 /** The workflows find the hash in this file, and fetch only that commit. */
-export const commit = "fb169a301e16f7df32db02cf2ef3c8b5429ff25a"
+export const commit = "9046cbbceaf92233c47327bb2cbbcbed2b403ac4"
 
 const here = fileURLToPath(new URL(".", import.meta.url))
 

@@ -8,7 +8,6 @@ import type { LockAcquisitionError } from "../../src/DlockError.js"
 import type { LeaseRequest } from "../../src/internal/lease/leaseEngine.js"
 import type { LiveLease } from "../../src/internal/lease/leaseScheduler.js"
 import { graceMillisOf } from "./holdLimits.js"
-import { present } from "./library.js"
 import type { ScopedWork } from "./scopeJudge.js"
 import type { Caller } from "./workload.js"
 
@@ -71,10 +70,9 @@ export class UnguardedCall {
     return Effect.sync(() => this.work && this.caller.world.judge.scopes[event](this.work))
   }
 
-  /** In the previous release, the winner of a race does not pass its lock on. */
   private pickRace(): Race | undefined {
-    const { member: { process }, profile, world: { random } } = this.caller
-    return profile.hasRaces && process.library === present && random.chance(0.6) ? random.pick(races) : undefined
+    const { profile, world: { random } } = this.caller
+    return profile.hasRaces && random.chance(0.6) ? random.pick(races) : undefined
   }
 
   /** A fork opens `settled` when its acquire has ended. */

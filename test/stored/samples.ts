@@ -1,4 +1,5 @@
 /** All that a release can leave in Redis for long: how it stores each thing, and what the present sources make of it. */
+import * as HttpEdition from "#http-edition"
 import * as TestEdition from "#test-edition"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
@@ -144,6 +145,17 @@ const locks: ReadonlyArray<Sample> = [
         Effect.map(({ grace }) => assert(grace !== undefined)),
         Effect.provide(layerOf(setting, { ttl: 30_000 }))
       )
+  },
+  {
+    name: "The grace covers the longest `ttl` in the note",
+    since: "4.21.0",
+    store: (setting) =>
+      Effect.provide(setting.Dlock.withLock(Effect.void, "k"), layerOf(setting, { prefix: "longest", ttl: 30_000 })),
+    read: (setting) =>
+      setting.Dlock.inspect("k").pipe(
+        Effect.map(({ grace }) => assert(Duration.toMillis(grace ?? Duration.zero) > 10_000)),
+        Effect.provide(layerOf(setting, { prefix: "longest" }))
+      )
   }
 ]
 
@@ -273,6 +285,28 @@ const responses = ([
   ]
 })
 
+const movedUrl = "https://moved.invalid/list/"
+
+/** Returns the body that a caller gets, if the origin would redirect to `movedUrl`, and the response's URL. */
+const askMoved = ({ HttpFanout }: Setting, body: string) =>
+  HttpClient.make((request) => {
+    const moved = Object.defineProperties(new Response(body), { redirected: { value: true }, url: { value: movedUrl } })
+    return Effect.succeed(HttpClientResponse.fromWeb(request, moved))
+  }).pipe(
+    HttpFanout.client({ identity: "recorder", keep: long }),
+    Effect.flatMap((client) => client.get("https://origin.invalid/list")),
+    Effect.flatMap((response) =>
+      Effect.map(response.text, (text) => [text, HttpEdition.Internals.sourceOf(response).url])
+    )
+  )
+
+const redirect: Sample = {
+  name: "A redirected response is served with its final URL",
+  since: "4.21.0",
+  store: (setting) => askMoved(setting, "old"),
+  read: (setting) => Effect.map(askMoved(setting, "new"), (seen) => assert.deepStrictEqual(seen, ["old", movedUrl]))
+}
+
 /** A daily schedule whose tick is a few seconds away. The note has the tick, and then the expression. */
 const soon = Effect.sync(() => {
   const time = new Date(Date.now() + 4_000)
@@ -280,21 +314,23 @@ const soon = Effect.sync(() => {
   return { expression, note: `${time.setUTCMilliseconds(0)} ${expression}` }
 })
 
-/** Returns the runs that start from now on. None of them ends. */
-const startCron = ({ Singleton }: Setting, key: string, expression: string, recover: boolean) =>
+type Repeats = Pick<Index.Singleton.CronOptions, "recover" | "retry">
+
+/** Returns the runs that start from now on. With `retry`, a first attempt fails. No other run ends. */
+const startCron = ({ Singleton }: Setting, key: string, expression: string, repeats: Repeats) =>
   Effect.suspend(() => {
     const runs: Array<{ readonly tick: number; readonly attempt: number }> = []
     const cron = Singleton.cron(key, expression, ({ attempt, scheduledAt }) => {
       runs.push({ tick: scheduledAt.getTime(), attempt })
-      return Effect.never
-    }, { recover, maxRun: "1 hour", maxDelay: "1 hour" })
+      return repeats.retry !== undefined && attempt === 1 ? Effect.fail("down") : Effect.never
+    }, { ...repeats, maxRun: "1 hour", maxDelay: "1 hour" })
     return Effect.as(Layer.build(cron), runs)
   })
 
-const assertStarts = (key: string, recover: boolean, attempt: number): Sample["read"] => (setting, note) =>
+const assertStarts = (key: string, repeats: Repeats, attempt: number): Sample["read"] => (setting, note) =>
   Effect.gen(function*() {
     const [tick, ...fields] = note.split(" ")
-    const runs = yield* startCron(setting, key, fields.join(" "), recover)
+    const runs = yield* startCron(setting, key, fields.join(" "), repeats)
     yield* until(() => runs.length, undefined, 20_000)
     assert.deepStrictEqual(runs, [{ tick: Number(tick), attempt }])
   })
@@ -303,9 +339,11 @@ const assertStarts = (key: string, recover: boolean, attempt: number): Sample["r
 const startTick: Sample["store"] = (setting) =>
   Effect.gen(function*() {
     const { expression, note } = yield* soon
-    const runs = yield* startCron(setting, "lost", expression, true)
+    const runs = yield* startCron(setting, "lost", expression, { recover: true })
     return yield* Effect.as(until(() => runs.length), note)
   })
+
+const retry = { times: 1, delay: 2_000 }
 
 const ticks: ReadonlyArray<Sample> = [
   {
@@ -319,20 +357,44 @@ const ticks: ReadonlyArray<Sample> = [
           until(() => client.hget("dlock:lock:{uncalled}:cron", "record"), (text) => pattern.test(text ?? ""))
         // The delay lets the shutdown come between the start of the tick in Redis and its confirmation.
         proxy.delay(100)
-        yield* startCron(setting, "uncalled", expression, false).pipe(
+        yield* startCron(setting, "uncalled", expression, { recover: false }).pipe(
           Effect.andThen(untilRecord(/"Running"/)),
           Effect.scoped,
           Effect.provide(layerOf({ ...setting, url: proxy.url }))
         )
         return yield* Effect.as(untilRecord(/"Stopped".*"fence":0,/), note)
       }),
-    read: assertStarts("uncalled", false, 1)
+    read: assertStarts("uncalled", { recover: false }, 1)
   },
   {
     name: "R72: A tick whose process has died restarts with `recover`",
     since: "4.8.0",
     store: startTick,
-    read: assertStarts("lost", true, 2)
+    read: assertStarts("lost", { recover: true }, 2)
+  },
+  {
+    name: "R88: A pending retry runs",
+    since: "4.21.0",
+    store: (setting) =>
+      Effect.gen(function*() {
+        const [client, { expression, note }] = [yield* clientOf(setting.url), yield* soon]
+        yield* startCron(setting, "pending", expression, { recover: false, retry })
+        yield* until(() => client.hget("dlock:lock:{pending}:cron", "record"), (text) => /"retry":/.test(text ?? ""))
+        return note
+        // A process that kept running would run the retry itself.
+      }).pipe(Effect.scoped),
+    read: assertStarts("pending", { recover: false, retry }, 2)
+  },
+  {
+    name: "R88: A retry whose process has died restarts with `recover`",
+    since: "4.21.0",
+    store: (setting) =>
+      Effect.gen(function*() {
+        const { expression, note } = yield* soon
+        const runs = yield* startCron(setting, "reopened", expression, { recover: true, retry })
+        return yield* Effect.as(until(() => runs.length === 2, undefined, 20_000), note)
+      }),
+    read: assertStarts("reopened", { recover: true, retry }, 3)
   }
 ]
 
@@ -398,10 +460,11 @@ const pins: ReadonlyArray<Sample> = [
         (client) => Effect.tap(startTick(setting), () => assertPinned(client, "cron", "lock:{lost}:cron", true))
       ),
     read: (setting, note, release) =>
-      pinning(setting, "cron", () => assertStarts("lost", true, 2)(setting, note, release))
+      pinning(setting, "cron", () => assertStarts("lost", { recover: true }, 2)(setting, note, release))
   }
 ]
 
 /** A name is the key of its note, so changing it means changing the recordings. */
 export const samplesOf = (release: string): ReadonlyArray<Sample> =>
-  [...locks, ...marks, ...results, ...responses, ...ticks, ...pins].filter(({ since }) => isSince(since, release))
+  [...locks, ...marks, ...results, ...responses, redirect, ...ticks, ...pins]
+    .filter(({ since }) => isSince(since, release))
