@@ -58,7 +58,66 @@ for (const [name, side] of Object.entries(sides)) {
       return { ask, follower, gate, seen, sender, state }
     })
 
+  /** Two processes whose requests all wait for their own gates. */
+  const slowOrigin = (options: Options) =>
+    Effect.gen(function*() {
+      const { seen, services } = yield* processes(worlds[0]!, 2)
+      const gates: Array<Latch.Latch> = []
+      let ended = 0
+      const origin = Effect.gen(function*() {
+        const gate = yield* Latch.make()
+        gates.push(gate)
+        return yield* Effect.ensuring(Effect.as(gate.await, slow), Effect.sync(() => ended++))
+      })
+      const call: Effect.Effect<number, unknown, Dlock.Dlock> = side({ ...options, onBackendError: "fail" }, origin)
+      const ask = (process: number) => Effect.forkScoped(Effect.provideService(call, Dlock.Dlock, services[process]!))
+      /** The origin responds `millis` after the sender has given up. Without them, nobody follows. */
+      return (leader: number, millis?: number) =>
+        Effect.gen(function*() {
+          yield* TestClock.adjust(1)
+          const [before, sender] = [gates.length, yield* ask(leader)]
+          yield* until(() => gates.length > before)
+          if (millis === undefined) return yield* Effect.andThen(Fiber.interrupt(sender), until(() => ended > before))
+          const follower = yield* ask(1 - leader)
+          yield* untilFollowers(services[leader]!, seen.ids.find((id) => id.includes(" GET "))!, 1)
+          yield* Effect.all([Fiber.interrupt(sender), TestClock.adjust(millis)])
+          yield* gates[before]!.open
+          return yield* Effect.match(Fiber.join(follower), {
+            onSuccess: () => "served",
+            onFailure: (error) => /\((.*) after its caller gave up/.exec(String(error))?.[1]
+          })
+        })
+    })
+
   describe(name, () => {
+    for (const [who, next] of [["its leader", 0], ["a follower", 1]] as const) {
+      it.effect(`Each cancellation doubles the limit of ${who}, until a response arrives`, () =>
+        Effect.gen(function*() {
+          const request = yield* slowOrigin({})
+          const ends = yield* Effect.all([
+            request(0, 30_000),
+            request(next, 60_000),
+            request(0, 120_000),
+            request(1 - next, 239_999),
+            request(next, 30_000)
+          ])
+          assert.deepStrictEqual(ends, ["30s", "1m", "2m", "served", "30s"])
+        }).pipe(TestEdition.silent))
+    }
+
+    it.effect("With `keep`, the second request for a response of 35 s is served", () =>
+      Effect.gen(function*() {
+        const request = yield* slowOrigin({ keep: "1 hour" })
+        assert.deepStrictEqual(yield* Effect.all([request(0, 35_000), request(1, 35_000)]), ["30s", "served"])
+      }).pipe(TestEdition.silent))
+
+    it.effect("A request that all callers have given up neither doubles the limit nor resets it", () =>
+      Effect.gen(function*() {
+        const request = yield* slowOrigin({})
+        yield* Effect.all([request(0, 30_000), request(0)])
+        assert.strictEqual(yield* request(0, 60_000), "1m")
+      }).pipe(TestEdition.silent))
+
     for (const options of [{}, { keep: "1 minute" }] as const) {
       it.effect(`With ${JSON.stringify(options)}, a request is cancelled 30 s after its sender gave up`, () =>
         Effect.gen(function*() {
