@@ -101,10 +101,9 @@ const flawOfUndefined = (values: ReadonlyArray<unknown>, index: number, walk: Wa
 }
 
 const flawOfFields = (fields: object, walk: Walk): Flaw | undefined => {
-  const keys = Object.keys(fields)
-  const hidden = Reflect.ownKeys(fields).length === keys.length ? undefined : flawOfHidden(fields)
+  const hidden = flawOfHidden(fields)
   if (hidden !== undefined) return hidden
-  for (const key of keys) {
+  for (const key of Object.keys(fields)) {
     const found = flawOf(Reflect.get(fields, key), walk)
     if (found !== undefined) return inside(key, found)
   }
