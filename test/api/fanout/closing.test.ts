@@ -144,6 +144,13 @@ describe("a job with `keep` that is uninterruptible when its layer closes", () =
   const nextSteps: Readonly<Record<string, (begin: () => string) => Job>> = {
     "a second region": (begin) => Effect.andThen(charge, Effect.uninterruptible(Effect.sync(begin))),
     "a synchronous step": (begin) => Effect.andThen(charge, Effect.sync(begin)),
+    // Effect 3 tells the steps of a `map` by their source.
+    "a step that a minifier has made look like a `map`": (begin) => {
+      const map: object = Effect.map(Effect.sync(() => 0), String)
+      const stepOf = Reflect.get(map, "effect_instruction_i1") as (() => { effect_instruction_i0: unknown }) | undefined
+      const toString = () => String(stepOf?.().effect_instruction_i0)
+      return Effect.flatMap(charge, () => Effect.sync(Object.assign(() => begin(), { toString })))
+    },
     "a promise": (begin) => Effect.andThen(Effect.withSpan(charge, "pay"), Effect.promise(async () => begin())),
     "an interruptible part of the region": (begin) =>
       Effect.uninterruptibleMask((restore) => Effect.andThen(charge, restore(Effect.sync(begin))))

@@ -9,29 +9,32 @@ import * as Statement from "effect/sql/Statement"
 import * as Stream from "effect/Stream"
 import { Dlock } from "../../../src/index.js"
 import type { Sql } from "./transactions.suite.js"
-import { transactions } from "./transactions.suite.js"
+import { declined, transactions } from "./transactions.suite.js"
 
 const noRows = () => Effect.succeed([])
 
 const client = SqlClient.make({
-  acquirer: Effect.succeed({
+  acquirer: Effect.sync(() => ({
     execute: noRows,
     executeRaw: noRows,
     executeValues: noRows,
     executeUnprepared: noRows,
     executeValuesUnprepared: noRows,
     executeStream: () => Stream.empty
-  }),
+  })),
   compiler: Statement.makeCompilerSqlite(),
   driver: "test",
   spanAttributes: []
 })
 
-transactions(Effect.map(Effect.provide(client, Reactivity.layer), (sql): Sql => ({
+const clients = Effect.provide(Effect.all([client, client]), Reactivity.layer)
+
+const makeSql = Effect.map(clients, ([sql, other]): Sql & { readonly other: SqlClient.SqlClient } => ({
   query: sql`select 1`,
   transformed: (call, onStatement) =>
     Effect.provideService(call, Statement.CurrentTransformer, (one) => Effect.as(Effect.sync(onStatement), one)),
   withTransaction: sql.withTransaction,
+  other,
   escapes: [
     (call) => sql.afterCommit(Effect.asVoid(Effect.orDie(call))),
     (call) =>
@@ -40,7 +43,22 @@ transactions(Effect.map(Effect.provide(client, Reactivity.layer), (sql): Sql => 
         (context: Context.Context<Dlock.Dlock>) => Context.omit(sql.transactionService)(context)
       )
   ]
-})))
+}))
+
+transactions(makeSql, {
+  "a rollback, if the job used only another database": [
+    (sql, read) => sql.withTransaction(declined(read(sql.other`select 1`))),
+    true
+  ],
+  "a rollback, if the job had its own transaction in another database": [
+    (sql, read) => sql.withTransaction(declined(read(sql.other.withTransaction(sql.other`select 1`)))),
+    true
+  ],
+  "a rollback, if the job ran the statement inside a transaction of another database": [
+    (sql, read) => sql.withTransaction(declined(read(sql.other.withTransaction(sql.query)))),
+    false
+  ]
+})
 
 it.live("A lost lock does not stop a job in `afterCommit`, unless the job is interruptible or runs afterwards", () =>
   Effect.gen(function*() {

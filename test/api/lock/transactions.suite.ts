@@ -1,6 +1,7 @@
 /** Calls inside a transaction: their warning, and what is cached. Each edition runs it on its own SQL client. */
 import * as TestEdition from "#test-edition"
 import { assert, it } from "@effect/vitest"
+import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as HttpClient from "effect/http/HttpClient"
 import * as HttpClientResponse from "effect/http/HttpClientResponse"
@@ -21,6 +22,12 @@ export interface Sql {
   /** The client's ways to run an effect outside the current transaction. The last one runs it at once. */
   readonly escapes: ReadonlyArray<(call: Call) => Call>
 }
+
+const Renamed = Context.Reference<unknown>("test/RenamedTransaction", { defaultValue: () => undefined })
+
+/** What `withTransaction` leaves in the context, under another name. */
+const withUnknownTransaction = (call: Call): Call =>
+  Effect.withSpan(Effect.provideService(call, Renamed, [{}, 0]), "sql.transaction")
 
 const job = Effect.succeed(1)
 const keep = "1 hour"
@@ -60,8 +67,14 @@ const linesOf = (calls: ReadonlyArray<Call>) =>
     )
   })
 
-export const transactions = (makeSql: Effect.Effect<Sql>): void => {
-  const test = (title: string, run: (sql: Sql) => Effect.Effect<void, unknown>) =>
+export const declined = (call: Call): Call => Effect.andThen(call, Effect.fail("declined"))
+
+/** What happens around a cached call, and whether its result is still cached afterwards. */
+type Cases<S> = Readonly<Record<string, readonly [(sql: S, read: (job?: Call) => Call) => Call, boolean]>>
+
+/** The editions differ in when a statement of one client joins the transaction of another, so each has its own cases. */
+export const transactions = <S extends Sql>(makeSql: Effect.Effect<S>, ownCases: Cases<S>): void => {
+  const test = (title: string, run: (sql: S) => Effect.Effect<void, unknown>) =>
     it.live(title, () => Effect.flatMap(makeSql, run))
   const calls = Object.values(warned).map((around) => around(job))
 
@@ -87,9 +100,9 @@ export const transactions = (makeSql: Effect.Effect<Sql>): void => {
       assert.deepStrictEqual(ids, ["a", "c"])
     }))
 
-  const declined = (call: Call) => Effect.andThen(call, Effect.fail("declined"))
   const untraced = Effect.withTracerEnabled(false)
-  const cases: Readonly<Record<string, readonly [(sql: Sql, read: (job?: Call) => Call) => Call, boolean]>> = {
+  const cases: Cases<S> = {
+    ...ownCases,
     "a commit": [(sql, read) => sql.withTransaction(read()), true],
     "a rollback": [(sql, read) => sql.withTransaction(declined(read())), false],
     "an interruption": [
@@ -159,6 +172,20 @@ export const transactions = (makeSql: Effect.Effect<Sql>): void => {
       yield* sql.transformed(sql.withTransaction(read), () => statements++)
       assert.strictEqual(statements, 1)
     }).pipe(Effect.provide(Dlock.layerMemory), TestEdition.silent))
+
+  test("R87: A transaction that is stored under an unknown name causes one warning", () =>
+    Effect.gen(function*() {
+      const lines = yield* linesOf(["a", "b"].map((id) => withUnknownTransaction(Dlock.fanout(id, job, { keep }))))
+      assert.lengthOf(lines, 1)
+      assert.match(lines[0]!, /not fully supported: .* stays cached after a rollback/)
+    }))
+
+  test("R87: The span of a transaction alone causes no warning", ({ escapes, withTransaction }) =>
+    Effect.gen(function*() {
+      const read = (id: unknown) => Dlock.fanout(String(id), job, { keep })
+      const escaped = escapes.map((escape, id) => withTransaction(escape(read(id))))
+      assert.isEmpty(yield* linesOf([...escaped, Effect.withSpan(read("span"), "sql.transaction")]))
+    }))
 
   test("A call around or after a transaction does not warn", ({ withTransaction }) =>
     Effect.map(

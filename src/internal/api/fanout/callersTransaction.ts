@@ -7,6 +7,7 @@ import * as Option from "effect/Option"
 import * as Tracer from "effect/Tracer"
 import { logWarning } from "../../diagnostics/log.js"
 import type { Flights } from "../../flight/flightEngine.js"
+import { unsupportedEffect } from "../../runtime/assumptions.js"
 import { inQuotes } from "../../util/listed.js"
 import type { FanoutRequest } from "./outcomes.js"
 
@@ -15,14 +16,13 @@ export class CallersTransaction {
   allowsCaching = true
 
   private constructor(
-    private readonly transaction: Edition.Internals.SqlTransaction,
     private readonly spans: ReadonlyArray<Tracer.Span>,
     private readonly forget: () => void
   ) {}
 
   static of(caller: Edition.AnyFiber, flights: Flights, { id, terms }: FanoutRequest): CallersTransaction | undefined {
-    const transaction = terms.keepMillis > 0 ? Edition.Internals.sqlTransactionOf(caller) : undefined
-    if (transaction === undefined) return undefined
+    if (terms.keepMillis === 0) return undefined
+    if (Edition.Internals.sqlTransactionOf(caller) === undefined) return void warnIfOverlooked(caller, flights)
     const start = Edition.starter<never>(caller)
     const warn = () =>
       start(
@@ -35,18 +35,31 @@ export class CallersTransaction {
         until: flights.now() + terms.keepMillis + terms.staleMillis,
         onGivenUp: warn
       })
-    return new CallersTransaction(transaction, spansOfTransactions(caller), forget)
+    return new CallersTransaction(spansOfTransactions(caller), forget)
   }
 
   observe<A, E, R>(job: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> {
-    const { forget, spans, transaction: [connection, depth] } = this
-    return Edition.Internals.observeStatements(job, (fiber) => {
-      if (Edition.Internals.sqlTransactionOf(fiber)?.[0] !== connection) return
+    const { forget, spans } = this
+    return Edition.Internals.observeStatements(job, (depth) => {
       // A span that is not recorded has ended from the start.
       this.allowsCaching &&= spans.length > depth && spans.every(({ status }) => status._tag === "Started")
       if (this.allowsCaching) spans.forEach((span) => onRollbackOf(span).add(forget))
     })
   }
+}
+
+/**
+ * Checks the names by which `effectInternals.ts` finds a transaction. Trying them beforehand would take a database, so
+ * this looks for one that they have missed: a connection with its depth, under the span of a transaction.
+ */
+const warnIfOverlooked = (caller: Edition.AnyFiber, { logLimit }: Flights): void => {
+  if (spansOfTransactions(caller).length === 0) return
+  const isTransaction = (service: unknown) =>
+    Array.isArray(service) && service.length === 2 && Number.isInteger(service[1])
+  if (!Array.from(Edition.Internals.unexplainedServicesOf(caller)).some(isTransaction)) return
+  const consequence = "the transactions of this SQL client are not recognized, so what `fanout` reads in one stays " +
+    "cached after a rollback. Call it outside `withTransaction`, and update effect-dlock"
+  Edition.starter<never>(caller)(logLimit.warnOnce(unsupportedEffect, consequence))
 }
 
 /** Only its span tells that a transaction or a savepoint was rolled back. */
