@@ -406,7 +406,7 @@ export const sharing = (world: World) => {
         }
       }))
 
-    test("G39: An outcome over 64 KB arrives whole, and one over the limit fails all callers at once", () =>
+    test("G39: An outcome over 64 KB arrives whole, and one over the limit stays in its process", () =>
       Effect.gen(function*() {
         const [a, b] = yield* two
         for (
@@ -423,7 +423,7 @@ export const sharing = (world: World) => {
           yield* Deferred.succeed(job.outcome, value)
           for (const fiber of [first, second]) {
             const exit = yield* Fiber.await(fiber)
-            if (!fails) {
+            if (!fails || fiber === first) {
               assert(Exit.isSuccess(exit) && exit.value === value, `${bytes} bytes`)
             } else {
               assert(Exit.isFailure(exit) && !Cause.hasDies(exit.cause))

@@ -64,7 +64,7 @@ class Upstream extends Data.TaggedError("Upstream")<{ readonly cause: unknown }>
 class Declared extends Schema.TaggedError<Declared>()("Declared", { cause: Schema.Defect() }) {}
 
 const stored = (exit: Exit.Exit<unknown, unknown>, schemas?: Payload.Schemas) =>
-  Effect.runSync(Payload.write(exit, schemas, 100_000))
+  Payload.limited(Effect.runSync(Payload.write(exit, schemas)), 100_000)
 
 const thrown = (value: unknown) => stored(Exit.fail(flattenException(value)))
 

@@ -70,8 +70,8 @@ describe("the defaults", () => {
       const fits = "x".repeat(bytes - (finishes[0]?.payload.length ?? 0))
       assert.strictEqual(yield* dlock.fanout("id", Effect.succeed(fits)), fits)
       assert.strictEqual(finishes[1]?.payload.length, bytes)
-      const error = yield* Effect.flip(dlock.fanout("id", Effect.succeed(`${fits}x`)))
-      assert.deepInclude({ ...error }, { _tag: "FanoutError", reason: "TooLarge" })
+      assert.strictEqual(yield* TestEdition.silent(dlock.fanout("id", Effect.succeed(`${fits}x`))), `${fits}x`)
+      assert.include(finishes[2]?.payload, "TooLarge")
     }))
 })
 

@@ -14,7 +14,7 @@ import * as FastCheck from "../../support/fastCheck.js"
 import { memory } from "../../support/processes.js"
 
 const writeExit = (exit: Exit.Exit<unknown, unknown>, schemas?: Payload.Schemas) =>
-  Effect.runSync(Payload.write(exit, schemas, 2 ** 20))
+  Payload.limited(Effect.runSync(Payload.write(exit, schemas)), 2 ** 20)
 
 const write = (value: unknown, schemas?: Payload.Schemas) => writeExit(Exit.succeed(value), schemas)
 

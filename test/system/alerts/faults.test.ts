@@ -144,8 +144,19 @@ const faults: Readonly<Record<string, Fault>> = {
   },
   "The result of a shared job is too large, under `linger`": {
     play: underLinger(Effect.succeed("x".repeat(2 ** 21))),
-    line: /The shared job .* failed after.*longer than/s,
-    counts: dropped("Failed")
+    line: /The shared job .* returned more than `maxPayloadBytes`/,
+    counts: dropped("NotStored")
+  },
+  "The result of a refresh is too large": {
+    play: ({ start, untilLogged }) =>
+      Effect.gen(function*() {
+        const [{ dlock }, options] = [yield* start(), { keep: 10, stale: "1 hour", maxPayloadBytes: 100 } as const]
+        yield* dlock.fanout(key, Effect.succeed(""), options)
+        yield* Effect.delay(dlock.fanout(key, Effect.succeed("x".repeat(100)), options), 30)
+        yield* untilLogged
+      }),
+    line: /The shared job .* returned more than `maxPayloadBytes`/,
+    counts: { ...dropped("NotStored"), dlock_fanout_refresh_failures_total: 1 }
   },
   "A refresh fails": {
     play: ({ start, untilLogged }) =>
