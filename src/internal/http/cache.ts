@@ -6,7 +6,6 @@
  * whether they are stored or still on their way.
  */
 import * as Clock from "effect/Clock"
-import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
@@ -41,16 +40,17 @@ export interface ShareableRequest {
 
 type SharingError = BackendError | FanoutError | InvalidKeyError
 
+const minuteMillis = 60_000
+const dayMillis = 86_400_000
+
 /**
  * A generation must outlive most of its responses, because those that are still stored when it expires become
  * invalid.
  */
-const generationMillis = (keepMillis: number): number =>
-  Math.min(10 * keepMillis, keepMillis + Duration.toMillis("1 day"))
+const generationMillis = (keepMillis: number): number => Math.min(10 * keepMillis, keepMillis + dayMillis)
 
 /** The generation of a write must also outlive the requests that were under way. */
-const writeMillis = (keepMillis: number): number =>
-  Math.max(generationMillis(keepMillis), Duration.toMillis("1 minute"))
+const writeMillis = (keepMillis: number): number => Math.max(generationMillis(keepMillis), minuteMillis)
 
 /** Marks a generation that a read has started, because there was none. None that 4.12 or earlier has stored has it. */
 const unwritten = "unwritten "
@@ -67,8 +67,8 @@ const generationFor = (
   Effect.suspend(() => {
     let isKnown = true
     const millisOf = (generation: unknown) => (isUnwritten(generation) ? generationMillis : writeMillis)(keepMillis)
-    const schema = { success: Schema.String, error: Schema.String, keepMillis: millisOf }
-    const keep = purpose === "read" ? Math.min(writeMillis(keepMillis), Duration.toMillis("365 days")) : undefined
+    const schema = { success: Schema.String, error: Schema.String, keepMillis: millisOf, isInternal: true }
+    const keep = purpose === "read" ? Math.min(writeMillis(keepMillis), 365 * dayMillis) : undefined
     const options = { onBackendError, ttl, keep, schema, onAlone: () => isKnown = false }
     const start = Effect.sync(() => (purpose === "read" ? unwritten : "") + makeSecret())
     return Effect.map(dlock.fanout(generationId, start, options), (generation) => isKnown ? generation : undefined)
@@ -185,22 +185,20 @@ class CachedRead<R> {
   ) {}
 
   /** Waits for two requests at most: one that was under way, and the next, which is sent after this caller arrived. */
-  get outcome(): Effect.Effect<Outcome.HttpOutcome, SharingError, R> {
-    const keep = Freshness.wantsFresh(this.request.headers) ? undefined : Duration.millis(this.settings.keepMillis)
-    return Effect.gen(function*(this: CachedRead<R>) {
-      let outcome = yield* this.join(keep)
-      if (!this.hasRunJob && isStorable(outcome)) {
-        const valid = yield* this.ifValid(outcome)
-        if (valid !== undefined) return valid
-        if (!this.wasCached) return yield* this.join()
-        // A new response replaces the stored one, unless another caller's has done so since the read.
-        outcome = yield* this.join(keep, outcome.stored)
-      }
-      return (yield* this.mayBeOutdated(outcome)) ? yield* this.join() : outcome
-    }.bind(this))
+  *outcome() {
+    const keep = Freshness.wantsFresh(this.request.headers) ? undefined : this.settings.keepMillis
+    let outcome = yield* this.join(keep)
+    if (!this.hasRunJob && isStorable(outcome)) {
+      const valid = yield* this.ifValid(outcome)
+      if (valid !== undefined) return valid
+      if (!this.wasCached) return yield* this.join()
+      // A new response replaces the stored one, unless another caller's has done so since the read.
+      outcome = yield* this.join(keep, outcome.stored)
+    }
+    return (yield* this.mayBeOutdated(outcome)) ? yield* this.join() : outcome
   }
 
-  private join(keep?: Duration.Duration, rejected?: Stored): Effect.Effect<Outcome.HttpOutcome, SharingError, R> {
+  private join(keep?: number, rejected?: Stored): Effect.Effect<Outcome.HttpOutcome, SharingError, R> {
     // Only an outcome from the cache is offered to `accept`.
     const accept = (cached: Outcome.HttpOutcome) => {
       this.wasCached = true
@@ -268,16 +266,16 @@ export const share = <R>(
   job: Effect.Effect<Outcome.HttpOutcome, never, R>
 ): Effect.Effect<Outcome.HttpOutcome, SharingError, R> => {
   if (settings.keepMillis === 0) return joinFlight(dlock, request, job, settings.fanout)
-  return Effect.gen(function*() {
-    const arrivedAt = yield* Clock.currentTimeMillis
-    // The generation is read while the response is requested, so a silent Redis delays a request only once.
-    const generation = yield* generationFor("read", dlock, settings, request.generationId).pipe(
-      Effect.map((stored) => stored && (request.ownWrite ?? "") + stored),
-      Effect.interruptible,
-      Effect.forkChild
-    )
-    const { outcome } = new CachedRead(dlock, settings, request, job, arrivedAt, generation)
-    // R82 (leftover work): the response can belong to another url, and then it has not waited for this generation.
-    return yield* Effect.ensuring(outcome, Fiber.interrupt(generation))
-  })
+  // The generation is read while the response is requested, so a silent Redis delays a request only once.
+  const forked = generationFor("read", dlock, settings, request.generationId).pipe(
+    Effect.map((stored) => stored && (request.ownWrite ?? "") + stored),
+    Effect.interruptible,
+    Effect.forkChild
+  )
+  return Effect.flatMap(Clock.currentTimeMillis, (arrivedAt) =>
+    Effect.flatMap(forked, (generation) => {
+      const read = new CachedRead(dlock, settings, request, job, arrivedAt, generation)
+      // R82 (leftover work): the response can belong to another url, and then it has not waited for this generation.
+      return Effect.ensuring(Effect.gen(() => read.outcome()), Fiber.interrupt(generation))
+    }))
 }

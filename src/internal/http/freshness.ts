@@ -5,9 +5,8 @@ type Headers = Readonly<Record<string, string>>
 /** The directives of `Cache-Control`, by lower-case name. The first of several with the same name counts. */
 export const directivesOf = (headers: Headers): ReadonlyMap<string, string> => {
   const directives = new Map<string, string>()
-  const all = (headers["cache-control"] ?? "").toLowerCase()
-    .matchAll(/([^\s,="]+)(?:=(?:"((?:[^"\\]|\\.)*)"|([^\s,"]*)))?/g)
-  for (const [, name = "", quoted, token = ""] of all) {
+  const all = headers["cache-control"]?.toLowerCase().matchAll(/([^\s,="]+)(?:=(?:"((?:[^"\\]|\\.)*)"|([^\s,"]*)))?/g)
+  for (const [, name = "", quoted, token = ""] of all ?? []) {
     directives.getOrInsert(name, quoted ?? token)
   }
   return directives

@@ -264,46 +264,45 @@ export const middleware = (options: HttpFanout.Options<HttpServerRequest.HttpSer
   return <E, R>(
     app: Server.App<HttpServerResponse.HttpServerResponse, E, R>
   ): Server.App<HttpServerResponse.HttpServerResponse, E | BackendError | FanoutError, R | Tag> => {
-    return Effect.suspend(() => handle(app, decoded()))
+    return Effect.gen(() => handle(app, decoded()))
   }
 }
 
-const handle = <E, R>(
+/** Not a generator function for each request, because V8 is slow to make the first call of one. */
+function* handle<E, R>(
   app: Server.App<HttpServerResponse.HttpServerResponse, E, R>,
   settings: HttpSettings<HttpServerRequest.HttpServerRequest>
-): Server.App<HttpServerResponse.HttpServerResponse, E | BackendError | FanoutError, R | Tag> => {
+) {
   const namespace = settings.keepMillis > 0 ? "http-server/3" : "http-server/2"
-  return Effect.gen(function*() {
-    const request = yield* HttpServerRequest.HttpServerRequest
-    const facts = yield* Server.factsOf(request, settings.key?.(request))
-    const shared = yield* shareUnlessNested(namespace, facts, settings)
-    const generationId = Request.generationIdOf(namespace, facts)
-    if (Option.isNone(shared) || !(yield* Edition.Internals.canShareHandlers)) {
-      return yield* settings.keepMillis > 0 && Request.isUnsafe(facts)
-        ? Server.respondUnsafe(app, Effect.asVoid(Cache.invalidate(yield* Tag, settings, generationId)))
-        : app
-    }
-    let hasReachedApp = false
-    const handler = Effect.suspend(() => {
-      hasReachedApp = true
-      return app
-    })
-    const logName = Request.logNameOf(namespace, facts)
-    const result = yield* joinFlight<Server.HandlerResult, E, R | ServerRequest, ServerRequest>(
-      yield* Tag,
-      settings,
-      { id: shared.value.id, logName, generationId, headers: request.headers, isOrigin: true },
-      {
-        produce: Server.produce(handler, request, shared.value, settings.limits),
-        replay: (outcome) => Effect.succeed(Server.replay(request, outcome)),
-        alone: Effect.map(handler, (response) => ({ response, served: false, redaction: undefined })),
-        // The platform runs middleware uninterruptibly. A request that waits for another one can stop anyway.
-        isInterruptible: true
-      }
-    ).pipe(Effect.onError(() => hasReachedApp ? Effect.void : Edition.Internals.redact(Redaction.everything)))
-    if (result.redaction !== undefined) yield* Edition.Internals.redact(result.redaction)
-    // A middleware of `HttpServer.serve` has run the functions of the server already, so they are applied here.
-    if (!result.served) return result.response
-    return yield* Server.finish(yield* Edition.Internals.takeHandlers, request, result.response)
+  const request = yield* HttpServerRequest.HttpServerRequest
+  const facts = yield* Server.factsOf(request, settings.key?.(request))
+  const shared = yield* shareUnlessNested(namespace, facts, settings)
+  const generationId = Request.generationIdOf(namespace, facts)
+  if (Option.isNone(shared) || !(yield* Edition.Internals.canShareHandlers)) {
+    return yield* settings.keepMillis > 0 && Request.isUnsafe(facts)
+      ? Server.respondUnsafe(app, Effect.asVoid(Cache.invalidate(yield* Tag, settings, generationId)))
+      : app
+  }
+  let hasReachedApp = false
+  const handler = Effect.suspend(() => {
+    hasReachedApp = true
+    return app
   })
+  const logName = Request.logNameOf(namespace, facts)
+  const result = yield* joinFlight<Server.HandlerResult, E, R | ServerRequest, ServerRequest>(
+    yield* Tag,
+    settings,
+    { id: shared.value.id, logName, generationId, headers: request.headers, isOrigin: true },
+    {
+      produce: Server.produce(handler, request, shared.value, settings.limits),
+      replay: (outcome) => Effect.succeed(Server.replay(request, outcome)),
+      alone: Effect.map(handler, (response) => ({ response, served: false, redaction: undefined })),
+      // The platform runs middleware uninterruptibly. A request that waits for another one can stop anyway.
+      isInterruptible: true
+    }
+  ).pipe(Effect.onError(() => hasReachedApp ? Effect.void : Edition.Internals.redact(Redaction.everything)))
+  if (result.redaction !== undefined) yield* Edition.Internals.redact(result.redaction)
+  // A middleware of `HttpServer.serve` has run the functions of the server already, so they are applied here.
+  if (!result.served) return result.response
+  return yield* Server.finish(yield* Edition.Internals.takeHandlers, request, result.response)
 }
