@@ -15,7 +15,7 @@ import { makeJob } from "../api/fanout/sharing.suite.js"
 import { redisUrl, sharedRedis } from "../support/needs.js"
 import { newKey, untilFollowers } from "../support/processes.js"
 import { redis } from "../support/redisServer.js"
-import { untilTracked } from "../support/trackedHits.js"
+import { untilRechecked } from "../support/rechecks.js"
 import { previousIndex } from "./previous.js"
 
 const released: Pick<typeof Present, "Dlock" | "Fencing"> = await import(previousIndex().href)
@@ -46,7 +46,7 @@ describe("the cache next to processes of the previous release", () => {
       }
     }))
 
-  it.live("R89: A `forget` by the previous release ends tracked hits, also under load", () =>
+  it.live("R89: A `forget` by the previous release ends rechecked hits, also under load", () =>
     Effect.gen(function*() {
       const { url } = yield* redis
       const { now, then } = yield* both(url)
@@ -54,7 +54,7 @@ describe("the cache next to processes of the previous release", () => {
       const read = now.fanout("id", Effect.sync(() => version), { keep: "1 hour" })
       yield* Effect.forkScoped(Effect.replicateEffect(Effect.forever(read), 8, { concurrency: "unbounded" }))
       while (version < 20) {
-        yield* untilTracked(url, read)
+        yield* untilRechecked(url, read)
         version++
         yield* then.forget("id")
         assert.strictEqual(yield* read, version)
