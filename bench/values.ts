@@ -21,7 +21,7 @@ const rowsOf = (length: number, dateOf: (time: number) => unknown) =>
 
 const millisOf = (rows: unknown): number => {
   const startedAt = performance.now()
-  const payload = Effect.runSync(Payload.write(Exit.succeed(rows), undefined, Infinity))
+  const payload = Effect.runSync(Payload.write(Exit.succeed(rows), undefined))
   Effect.runSync(Payload.read("id", payload, undefined))
   return performance.now() - startedAt
 }

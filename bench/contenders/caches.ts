@@ -1,8 +1,9 @@
 /** Caches in Redis. Without a memory tier, each call asks Redis, and gets a value of its own. */
 import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
 import * as ManagedRuntime from "effect/ManagedRuntime"
 import { Redis } from "ioredis"
-import { Dlock, DlockPromise } from "../../src/index.js"
+import { Dlock, DlockPromise, PubSubLayer, RedisLayer } from "../../src/index.js"
 import type { Contender, Products, Reads } from "../contender.js"
 import { counted } from "../support/counting.js"
 import { indices, reads, whilst } from "../support/loops.js"
@@ -36,15 +37,26 @@ interface Lifetimes {
 
 const namesOf = (lifetimes: Lifetimes): string => Object.keys(lifetimes).map((name) => `\`${name}\``).join(" and ")
 
-const withEffect = (lifetimes: Lifetimes): Contender => ({
-  name: `effect-dlock, ${namesOf(lifetimes)}`,
-  options: `\`Dlock.fanout\` with ${namesOf(lifetimes)} of an hour, and no schema`,
+/** Who opens the connection to Redis. */
+type Owner = "library" | "caller"
+
+const labelOf = (owner: Owner): string => owner === "caller" ? ", on a caller's ioredis client" : ""
+
+const layerOf = (url: string, owner: Owner) =>
+  owner === "library"
+    ? Dlock.layerRedis({ url })
+    : Dlock.layer.pipe(Layer.provide(PubSubLayer.layer), Layer.provide(RedisLayer.layerClient(new Redis(url))))
+
+const withEffect = (lifetimes: Lifetimes, owner: Owner = "library"): Contender => ({
+  name: `effect-dlock, ${namesOf(lifetimes)}${labelOf(owner)}`,
+  options: `\`Dlock.fanout\` with ${namesOf(lifetimes)} of an hour, and no schema${labelOf(owner)}`,
   open: async (url) => {
     counted(Redis)
-    const runtime = ManagedRuntime.make(Dlock.layerRedis({ url }))
+    const runtime = ManagedRuntime.make(layerOf(url, owner))
     return {
       read: ({ again, callers, job, landed, nextId }) => {
-        const call = () => Effect.map(Dlock.fanout(nextId(), Effect.promise(job), { ...lifetimes }), landed)
+        const passOn = (result: Products) => (landed(result), result)
+        const call = () => Effect.map(Dlock.fanout(nextId(), Effect.promise(job), { ...lifetimes }), passOn)
         const loop = () => whilst(Effect, again, call)
         return runtime.runPromise(Effect.forEach(indices(callers), loop, { concurrency: "unbounded", discard: true }))
       },
@@ -54,12 +66,12 @@ const withEffect = (lifetimes: Lifetimes): Contender => ({
   }
 })
 
-const withPromises = (lifetimes: Lifetimes): Contender => ({
-  name: `effect-dlock with promises, ${namesOf(lifetimes)}`,
-  options: `\`fanout\` of \`DlockPromise\` with ${namesOf(lifetimes)} of an hour`,
+const withPromises = (lifetimes: Lifetimes, owner: Owner = "library"): Contender => ({
+  name: `effect-dlock with promises, ${namesOf(lifetimes)}${labelOf(owner)}`,
+  options: `\`fanout\` of \`DlockPromise\` with ${namesOf(lifetimes)} of an hour${labelOf(owner)}`,
   open: async (url) => {
     counted(Redis)
-    const locks = DlockPromise.make({ url })
+    const locks = DlockPromise.make(owner === "library" ? { url } : { client: new Redis(url) })
     const cached = (id: string, job: Reads["job"]) => locks.fanout(id, job, { ...lifetimes })
     return { read: reads(cached), calls: { cached }, forget: locks.forget }
   }
@@ -69,6 +81,8 @@ export const oursKeep = withEffect({ keep: "1 hour" })
 export const oursStale = withEffect({ keep: "1 hour", stale: "1 hour" })
 export const oursKeepWithPromises = withPromises({ keep: "1 hour" })
 export const oursStaleWithPromises = withPromises({ keep: "1 hour", stale: "1 hour" })
+export const oursKeepOnClient = withEffect({ keep: "1 hour" }, "caller")
+export const oursKeepWithPromisesOnClient = withPromises({ keep: "1 hour" }, "caller")
 
 interface BentoCache {
   readonly getOrSet: (

@@ -30,10 +30,13 @@ const read = async (group: Group, work: ReadWork): Promise<Sample> => {
   }
 }
 
-/** The first two take different paths through the code, so they warm it up for the others. */
+/**
+ * The first two take different paths through the code, so they warm it up for the others. Each id gets a full read at
+ * the start of a round and then once a second, so a shorter round overstates the share of those among cheap hits.
+ */
 const shapes = [
-  { kilobytes: 1, ids: 500, callers: 64, warmUpMillis: 1_500 },
-  { kilobytes: 1, ids: 500, callers: 1, warmUpMillis: 1_000 },
+  { kilobytes: 1, ids: 500, callers: 64, warmUpMillis: 1_500, roundMillis: 1_000, hasClients: true },
+  { kilobytes: 1, ids: 500, callers: 1, warmUpMillis: 1_000, roundMillis: 1_000, hasClients: true },
   { kilobytes: 1, ids: 1, callers: 64, warmUpMillis: 300 },
   { kilobytes: 100, ids: 100, callers: 64, warmUpMillis: 1_000 },
   // More than a process remembers.
@@ -44,7 +47,7 @@ const shapes = [
 const several = (count: number, noun: string): string => count === 1 ? `1 ${noun}` : `${count} ${noun}s`
 
 export const hits: ReadonlyArray<Scenario> = shapes.map((one, shape) => {
-  const { callers, hasBuiltIns = false, ids, kilobytes, warmUpMillis } = one
+  const { callers, hasBuiltIns = false, hasClients = false, ids, kilobytes, roundMillis = 300, warmUpMillis } = one
   const what = `${kilobytes} KB${hasBuiltIns ? " with dates and bytes" : ""}`
   const work: ReadWork = {
     kind: "read",
@@ -52,7 +55,7 @@ export const hits: ReadonlyArray<Scenario> = shapes.map((one, shape) => {
     callers,
     payloadBytes: 1_000 * kilobytes,
     hasBuiltIns,
-    millis: 300
+    millis: roundMillis
   }
   return {
     title: titled(`Cache hits of ${what} on ${several(ids, "id")}: ${several(callers, "caller")}`, "local"),
@@ -62,6 +65,7 @@ export const hits: ReadonlyArray<Scenario> = shapes.map((one, shape) => {
       "oursStale",
       "oursKeepWithPromises",
       "oursStaleWithPromises",
+      ...hasClients ? ["oursKeepOnClient", "oursKeepWithPromisesOnClient"] as const : [],
       "bentocache",
       "bentocacheInMemory"
     ],
@@ -90,6 +94,14 @@ const sizes = [{ kilobytes: 1, firstReads: 4_000 }, { kilobytes: 100, firstReads
 
 let filled = 0
 
+const eachWithItsJob = (round: Awaited<ReturnType<Group["run"]>>): Sample => {
+  const { cpuMicros, executions, landed, redisMicros, seconds } = round
+  return {
+    figures: { speed: landed / seconds, cpuMicros: cpuMicros / landed, redisMicros: redisMicros / landed },
+    wrong: executions === landed ? [] : [`${executions} jobs ran instead of ${landed}`]
+  }
+}
+
 /** The process has filled the cache, but has not read these results. */
 const firstReads = sizes.map(({ firstReads, kilobytes }): Scenario => {
   const play = async (group: Group) => {
@@ -105,6 +117,20 @@ const firstReads = sizes.map(({ firstReads, kilobytes }): Scenario => {
   }
 })
 
+/** Each call has a new id, so it runs its job and stores the result. */
+const fills = sizes.map(({ firstReads, kilobytes }): Scenario => {
+  const play = async (group: Group): Promise<Sample> => {
+    const ids = Array.from({ length: firstReads }, () => `filled:${++filled}`)
+    const work = { kind: "read", ids, payloadBytes: 1_000 * kilobytes, hasBuiltIns: false, millis: "once" } as const
+    return eachWithItsJob(await group.run(1, "local", { ...work, callers: 64 }))
+  }
+  return {
+    title: titled(`Filling the cache with results of ${kilobytes} KB: 64 callers`, "local"),
+    contenders: ["oursKeep", "oursKeepWithPromises", "bentocache"],
+    ...{ rounds: 5, warmUp: play, play, columns: columnsOf("fill") }
+  }
+})
+
 const rewrites = sizes.map(({ kilobytes }): Scenario => {
   const ids = Array.from({ length: 64 }, (_, i) => `rewritten:${kilobytes}:${i}`)
   const run = (group: Group, millis: number) =>
@@ -117,16 +143,10 @@ const rewrites = sizes.map(({ kilobytes }): Scenario => {
     contenders: ["oursKeep", "oursKeepWithPromises", "bentocache"],
     rounds: 5,
     warmUp: (group) => run(group, 1_000),
-    play: async (group) => {
-      const { cpuMicros, executions, landed, redisMicros, seconds } = await run(group, 300)
-      return {
-        figures: { speed: landed / seconds, cpuMicros: cpuMicros / landed, redisMicros: redisMicros / landed },
-        wrong: executions === landed ? [] : [`${executions} jobs ran instead of ${landed}`]
-      }
-    },
+    play: async (group) => eachWithItsJob(await run(group, 300)),
     columns: columnsOf("turn")
   }
 })
 
 /** What a process cannot remember. */
-export const coldHits = [...firstReads, ...rewrites]
+export const coldHits = [...firstReads, ...fills, ...rewrites]

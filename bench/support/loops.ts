@@ -52,15 +52,22 @@ export const reads =
 type Effects = typeof EffectModule
 type Effect<A, R = never> = EffectModule.Effect<A, unknown, R>
 
-/** Like a `do … while` loop. `Effect.repeat` would make a step of a schedule for each iteration, and yield. */
+const noResult = Symbol("no result")
+
+/**
+ * Like a `do … while` loop. `Effect.repeat` would make a step of a schedule for each iteration, and yield.
+ *
+ * It keeps its last result during the next turn, as `await` does. A large result that is dropped immediately costs the
+ * garbage collector much less, which would favor Effect.
+ */
 export const whilst = <R>(E: Effects, again: () => boolean, effect: () => Effect<unknown, R>): Effect<void, R> =>
   E.suspend(() => {
-    let isFirst = true
+    let last: unknown = noResult
     return E.whileLoop({
-      while: () => isFirst || again(),
+      while: () => last === noResult || again(),
       body: effect,
-      step: () => {
-        isFirst = false
+      step: (result) => {
+        last = result
       }
     })
   })
