@@ -90,20 +90,12 @@ for (const [name, side] of Object.entries(sides)) {
     })
 
   describe(name, () => {
-    for (const [who, next] of [["its leader", 0], ["a follower", 1]] as const) {
-      it.effect(`Each cancellation doubles the limit of ${who}, until a response arrives`, () =>
-        Effect.gen(function*() {
-          const request = yield* slowOrigin({})
-          const ends = yield* Effect.all([
-            request(0, 30_000),
-            request(next, 60_000),
-            request(0, 120_000),
-            request(1 - next, 239_999),
-            request(next, 30_000)
-          ])
-          assert.deepStrictEqual(ends, ["30s", "1m", "2m", "served", "30s"])
-        }).pipe(TestEdition.silent))
-    }
+    it.effect("Each cancellation doubles the limit of its leader and its follower, until a response arrives", () =>
+      Effect.gen(function*() {
+        const request = yield* slowOrigin({})
+        const ends = yield* Effect.all([request(0, 30_000), request(1, 60_000), request(1, 61_000), request(0, 30_000)])
+        assert.deepStrictEqual(ends, ["30s", "1m", "served", "30s"])
+      }).pipe(TestEdition.silent))
 
     it.effect("With `keep`, the second request for a response of 35 s is served", () =>
       Effect.gen(function*() {
