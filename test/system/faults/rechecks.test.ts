@@ -199,6 +199,26 @@ describe("a rechecked hit", () => {
       }))
   }
 
+  test("G36, R89: Calls whose rechecks were sent one after another share the first failure, and one job", () =>
+    Effect.gen(function*() {
+      const { far, proxy } = yield* setup({})
+      let runs = 0
+      const alone = far.fanout("id", Effect.sync(() => ++runs).pipe(Effect.delay(1)), { keep, onBackendError: "run" })
+      proxy.stall()
+      const calls = [0, 40, 80].map((millis) => Effect.delay(alone, millis))
+      assert.deepStrictEqual(yield* Effect.all(calls, { concurrency: 3 }), [1, 1, 1])
+    }))
+
+  test("R89: Calls with and without `onBackendError` do not split each other's batches", () =>
+    Effect.gen(function*() {
+      const { admin, far, read } = yield* setup()
+      const alone = far.fanout("id", Effect.succeed("new"), { keep, onBackendError: "run" })
+      const calls = Array.from({ length: 320 }, (_, i) => i % 2 ? alone : read("new"))
+      const before = yield* Effect.promise(() => scriptsRun(admin))
+      yield* Effect.all(calls, { concurrency: "unbounded" })
+      assert.isAtMost((yield* Effect.promise(() => scriptsRun(admin))) - before, 20)
+    }))
+
   test("G92, R89: A primary that is paused for a switch-over does not serve what its successor has forgotten", () =>
     Effect.gen(function*() {
       const { admin, read } = yield* setup({})

@@ -37,8 +37,9 @@ const batchMax = 32
 
 export class Rechecks {
   private readonly reads = new WeakMap<Known, Read>()
-  /** They either all wait for a connection, or none does. */
-  private waiting: Array<RecheckRequest> = []
+  /** A command either waits for a connection, or does not. */
+  private readonly patient: Array<RecheckRequest> = []
+  private readonly impatient: Array<RecheckRequest> = []
   /** While a command is under way, the next one waits for the turn's end, because HTTP requests arrive one by one. */
   private isUnderWay = false
 
@@ -54,16 +55,15 @@ export class Rechecks {
     const { now, server, soon } = this.options
     const read = this.reads.get(request.known)
     if (read === undefined || server.separatesHashTags || now() >= read.readAt + fullReadMillis) return false
-    if (this.waiting[0]?.waitsForConnection !== request.waitsForConnection) this.flush()
-    if (this.waiting.push(request) === 1) soon[this.isUnderWay ? "afterTurn" : "next"](this.flush)
-    else if (this.waiting.length === batchMax) this.flush()
+    const queue = request.waitsForConnection ? this.patient : this.impatient
+    if (queue.push(request) === 1) soon[this.isUnderWay ? "afterTurn" : "next"](() => this.send(queue.splice(0)))
+    else if (queue.length === batchMax) this.send(queue.splice(0))
     return true
   }
 
-  private readonly flush = (): void => {
-    const { options: { sender, soon }, waiting } = this
+  private send(waiting: Array<RecheckRequest>): void {
+    const { sender, soon } = this.options
     if (waiting[0] === undefined) return
-    this.waiting = []
     this.isUnderWay = true
     const outcomes = [...new Set(waiting.map(({ known }) => known))]
     const answerAll = (answerOf: (known: Known) => Found | BackendError | undefined): void => {
