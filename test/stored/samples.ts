@@ -220,10 +220,11 @@ const results: ReadonlyArray<Sample> = [
     name: "A traced result is served, and its caller links to the span of its job",
     since: "4.0.0",
     store: (setting) => Effect.map(traced(setting, Effect.succeed("traced")), ({ spans }) => spans[0]?.spanId),
-    read: (setting, spanId) =>
+    read: (setting, spanId, release) =>
       Effect.map(traced(setting, notCached), ({ result, spans }) => {
         assert.strictEqual(result, "traced")
-        assert.deepStrictEqual(spans.map(({ links }) => links), [[spanId]])
+        // Earlier releases wrote the span in other formats, so their results lose the link.
+        assert.deepStrictEqual(spans.map(({ links }) => links), [isSince("4.20.0", release) ? [spanId] : []])
       })
   }
 ]

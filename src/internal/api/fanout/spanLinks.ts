@@ -5,17 +5,8 @@ import * as Tracer from "effect/Tracer"
 import type { Delivery } from "../../flight/flight.js"
 import { lengthOf } from "../../flight/payload.js"
 
-/** The trace id, the span id, and whether the span is sampled. A result that 4.0 has cached has dashes between them. */
-const spanPattern = /^([0-9a-f]{32})-?([0-9a-f]{16})-?([01])$/
-
-const whitespace = " \t\n\r"
-
-/** A result that 4.1 to 4.19 have cached has two whitespace characters for each hex digit. */
-const fromWhitespace = (text: string): string =>
-  text.replaceAll(
-    /\s\s/g,
-    (pair) => (4 * whitespace.indexOf(pair.charAt(0)) + whitespace.indexOf(pair.charAt(1))).toString(16)
-  )
+/** The trace id, the span id, and whether the span is sampled. */
+const spanPattern = /^([0-9a-f]{32})([0-9a-f]{16})([01])$/
 
 /**
  * Adds the span of the job to the payload, if a tracer collects spans. The spans of all callers link to it, in any
@@ -39,7 +30,7 @@ export const linkToLeader = ({ outcome: { payload }, served }: Delivery): Effect
   Effect.match(Effect.currentSpan, {
     onFailure: () => {},
     onSuccess: (span) => {
-      const [, traceId, spanId, sampled] = spanPattern.exec(fromWhitespace(payload.slice(lengthOf(payload)))) ?? []
+      const [, traceId, spanId, sampled] = spanPattern.exec(payload.slice(lengthOf(payload))) ?? []
       // The payload of a job that was stopped has no span.
       const isLeader = served === "ran" || spanId === span.spanId
       span.attribute("dlock.role", isLeader ? "leader" : "follower")
