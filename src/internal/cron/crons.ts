@@ -3,11 +3,12 @@ import * as Effect from "effect/Effect"
 import { withErrorsNamed } from "../api/reporting/errorNames.js"
 import { publicOperation } from "../api/reporting/spans.js"
 import type { Env } from "../api/request.js"
+import { Registry } from "../api/singleton/registry.js"
 import { quoted } from "../diagnostics/log.js"
 import * as Key from "../port/key.js"
 import type { Page, Stores } from "../port/stores.js"
 import type { Crons } from "./access.js"
-import { Registry } from "./registry.js"
+import type { Rerun } from "./rerun.js"
 import type { SchedulerOptions } from "./scheduler.js"
 import { startSchedule } from "./scheduler.js"
 
@@ -20,9 +21,8 @@ const notRegistered = (key: string): TypeError =>
   )
 
 export const makeCrons = (env: Env, store: Stores, options: SchedulerOptions): Crons => {
-  const registry = new Registry()
+  const registry = new Registry<Rerun>("cron jobs")
   return {
-    // In this order, a job stops counting when its shutdown begins, and not when its last run has ended.
     start: (definition, job) =>
       Effect.flatMap(startSchedule(env, definition, job, options), (rerun) => registry.add(definition.key, rerun)),
     rerun: (key) =>

@@ -8,7 +8,7 @@ import * as Scope from "effect/Scope"
 import type { Lock } from "../../../src/index.js"
 import { Dlock, Singleton } from "../../../src/index.js"
 import type { Process, World } from "../../support/processes.js"
-import { newKey, untilWaiting, withShortTtl } from "../../support/processes.js"
+import { newKey, withShortTtl } from "../../support/processes.js"
 import { until } from "../../support/until.js"
 
 /** Builds the layer, and returns the effect that closes it. */
@@ -46,7 +46,7 @@ export const rounds = ({ elapse, makeServer, name, test, ttlMillis }: World): vo
         assert.notInclude(events, "standby")
       }))
 
-    test("G119: The key of a round whose clean-up hangs passes on, and its process stays out of the queue", () =>
+    test("G119: The key of a round whose clean-up hangs passes on, and a shutdown does not wait for that round", () =>
       Effect.gen(function*() {
         const { a, b, events, key, note } = yield* setup
         const mayEnd = yield* Deferred.make<void>()
@@ -57,7 +57,6 @@ export const rounds = ({ elapse, makeServer, name, test, ttlMillis }: World): vo
         yield* startLeader(b, key, note("b"))
         yield* elapse(1.3)
         yield* until(() => events.includes("b"))
-        yield* untilWaiting(b.dlock, key, 0)
         yield* close
         assert.deepStrictEqual(events, ["a", "cancelled", "b"])
         yield* Deferred.succeed(mayEnd, undefined)

@@ -14,7 +14,6 @@ export interface Pace {
 export interface Plan {
   readonly key: string
   readonly options: Singleton.Options
-  readonly waitsForever: boolean
   readonly holdMillis: number
   /** Set if the work is one round. */
   readonly pace: Pace | undefined
@@ -26,18 +25,13 @@ const commonOptions = {
 
 const optionsOf = { "Singleton.layer": { ...commonOptions, leader: true }, leader: commonOptions }
 
-/** The type of the layer lacks these, but programs pass them along in an object that they share with locks. */
-const lockOptions = { wait: true, reentrant: true, renew: true, maxHold: true }
-
 /** The key must be valid. */
 export const planOf = (operation: keyof typeof optionsOf, key: string, given: Singleton.LeaderOptions = {}): Plan => {
   Input.checkObject(given, `{ every: "1 second", maxRun: "30 seconds" }`)
   const known = optionsOf[operation]
-  const unknown = unknownIn(given, operation === "leader" ? known : { ...known, ...lockOptions })
-  refuseUnknown(operation, unknown, `Its options are ${inBackticks(Object.keys(known))}`)
-  const { waitMillis } = LockOptions.decode(given, { ttlMillis: Infinity, delayMillis: 0 })
-  const holdMillis = Durations.holdMillis(given.hold)
-  return { key, options: given, waitsForever: waitMillis === Infinity, holdMillis, pace: paceOf(given) }
+  refuseUnknown(operation, unknownIn(given, known), `Its options are ${inBackticks(Object.keys(known))}`)
+  LockOptions.decode(given, { ttlMillis: Infinity, delayMillis: 0 })
+  return { key, options: given, holdMillis: Durations.holdMillis(given.hold), pace: paceOf(given) }
 }
 
 const paceOf = ({ every, maxRun }: Singleton.LeaderOptions): Pace | undefined => {
