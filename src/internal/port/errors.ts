@@ -179,3 +179,7 @@ export const failureOf = (answers: ReadonlyArray<Answer>): Effect.Effect<void, B
   const failed = answers.find(isFailed)
   return failed ? Effect.fail(failed.error) : Effect.void
 }
+
+/** The reason with which the signal of a promise job is aborted. */
+export const maxRunExceeded = (kind: string): DOMException =>
+  new DOMException(`The ${kind} must stop, because it exceeded \`maxRun\``, "TimeoutError")

@@ -6,8 +6,8 @@ import { logError, quoted } from "../diagnostics/log.js"
 import type { PromiseCall } from "./call.js"
 import { closedError } from "./call.js"
 import type { Calls } from "./calls.js"
-import type { Run } from "./jobs.js"
 import { enclosingRuns } from "./jobs.js"
+import type { Run } from "./run.js"
 
 const pauseAfterFailure = "5 seconds"
 

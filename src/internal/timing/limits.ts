@@ -107,7 +107,7 @@ export const cronOverdueTurnMillis = 500
 export const cronPatientMillis = 60_000
 
 /** How long two jobs can have one key without a warning, while one replaces the other. */
-export const cronSwapMillis = 1_000
+export const jobSwapMillis = 1_000
 
 /** More than the rounding error of a time as a float, which must not move a tick by a millisecond. */
 export const cronToleranceMillis = 0.005

@@ -161,7 +161,9 @@ it("`close` cancels the call for which an abandoned run waits", async () => {
   const { locks } = setup()
   const other = await locks.acquire("other", { ttl: "1 hour" })
   let result: unknown
-  const job = () => locks.withLock("other", () => result = "ran").catch((error) => result = error)
+  const call = () => locks.withLock("other", () => result = "ran")
+  // `maxRun` cancels the first call, but not one that begins after it.
+  const job = () => call().catch(call).catch((error) => result = error)
   locks.cron("k", each, job, { maxRun: 5_000, ttl: 3_000, recover: false })
   await pass(61)
   await Promise.all([locks.close(), pass(10).then(() => other.release()).then(() => pass(1))])

@@ -203,6 +203,24 @@ describe("work that is spared", () => {
     assert.deepStrictEqual([outer?.aborted, (await inner.started).aborted], [false, false])
   })
 
+  it.for([["its next tick", undefined, 30_000], ["its retry", { times: 1, delay: 8_000 }, 4_000]] as const)(
+    "G116, R84: The other steps of a failed cron job, but only until halfway to %s",
+    async ([, retry, half]) => {
+      const { locks, world } = await begin()
+      let first: AbortSignal | undefined
+      locks.cron("outer", "* * * * *", ({ signal }) => {
+        first ??= signal
+        throw declined
+      }, { ...plainCron, retry })
+      await world.elapse(61_000, () => first !== undefined)
+      await world.elapse(half - 100)
+      assert.isFalse(first?.aborted)
+      await world.elapse(200)
+      assert.isUndefined(first?.reason)
+      assert.isTrue(first?.aborted)
+    }
+  )
+
   describe.each(Object.entries({ withLock, singleton }))("by a failed `%s`", (_, form) => {
     it("R84: An alert that its `catch` sends under a lock, without a signal", async () => {
       const { locks, outcomeOf } = await begin()

@@ -145,13 +145,54 @@ it("G116, R84: The loss reaches every level, and each keeps its key until its jo
   assert.propertyVal(await attempt(), "acquired", true)
 })
 
-it("G116, R84: The `maxRun` of a cron job counts as a loss, because it gives the key away", async () => {
+const limited: Record<string, (locks: Locks, job: Job) => unknown> = {
+  "cron job": (locks, job) => locks.cron("outer", "* * * * *", job, { maxRun: 500, recover: false }),
+  "round": (locks, job) => locks.leader("outer", job, { every: "1 hour", maxRun: 500 }),
+  "shared job": (locks, job) => locks.fanout("outer", job, { maxRun: 500 })
+}
+
+describe.each(Object.entries(limited))("the `maxRun` of a %s", (kind, outer) => {
+  it("G116, R84: It counts as a loss, because the job's key passes on", async () => {
+    const { inside, locks, outcomeOf } = await begin()
+    const { outcome, signal } = await inside((job) => outer(locks, job), () => locks.withLock("inner", returnsEarly))
+    assert.strictEqual(await outcomeOf(outcome), signal.reason)
+    assert.strictEqual(String(signal.reason), `TimeoutError: The ${kind} must stop, because it exceeded \`maxRun\``)
+  })
+
+  it("R84: It spares a job with `abortJob: false`, and a later refund", async () => {
+    const { inside, locks, outcomeOf, world } = await begin()
+    const step: Job = ({ signal }) => world.sleep(600).then(() => signal.aborted)
+    const { outcome } = await inside((job) => outer(locks, job), async () => [
+      await locks.withLock("payment", step, { abortJob: false }),
+      await locks.withLock("refund", step)
+    ])
+    assert.deepStrictEqual(await outcomeOf(outcome, 2_000), [false, false])
+  })
+})
+
+it("G116, R84: A `maxRun` that passes during a shutdown still stops the inner calls", async () => {
   const { inside, locks, outcomeOf } = await begin()
   const { outcome } = await inside(
-    (job) => locks.cron("outer", "* * * * *", job, { maxRun: 500, recover: false }),
+    (job) => limited["cron job"]!(locks, job),
     () => locks.withLock("inner", returnsEarly)
   )
+  void locks.close()
   assert.propertyVal(await outcomeOf(outcome), "name", "TimeoutError")
+})
+
+it.for(["cron job", "round"])("R72, G119: A %s that ignores its `maxRun` is left behind, and logged", async (kind) => {
+  const { inside, locks, world } = await begin()
+  await inside((job) => limited[kind]!(locks, job), manualJob().run)
+  await world.elapse(500 + ttl)
+  assert.lengthOf(world.logged(`A cancelled ${kind} is still running, and its key passes on: "outer"`), 1)
+})
+
+it("R84: Background work of a shared job that has returned outlasts its `maxRun`", async () => {
+  const { locks, outcomeOf, world } = await begin()
+  const step: Job = ({ signal }) => world.sleep(600).then(() => signal.aborted)
+  let work: Promise<unknown> | undefined
+  await outcomeOf(locks.fanout("outer", () => void (work = locks.withLock("inner", step)), { maxRun: 100 }))
+  assert.isFalse(await outcomeOf(work!))
 })
 
 it("G116, R84: The caller's timeout is no loss, and does not hide one that follows", async () => {

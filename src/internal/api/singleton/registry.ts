@@ -3,7 +3,7 @@ import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import { logWarning, quoted } from "../../diagnostics/log.js"
 import { makeFork } from "../../runtime/fibers.js"
-import { cronSwapMillis } from "../../timing/limits.js"
+import { jobSwapMillis } from "../../timing/limits.js"
 
 interface Sharers<Job> {
   /** The oldest first. */
@@ -28,7 +28,7 @@ export class Registry<Job> {
       const sharers = byKey.getOrInsert(key, { jobs: new Set(), hasWarned: false })
       if (sharers.jobs.add(job).size > 1) {
         const fork = yield* makeFork
-        fork(Effect.delay(warnUnlessOldest(kind, key, sharers, job), cronSwapMillis))
+        fork(Effect.delay(warnUnlessOldest(kind, key, sharers, job), jobSwapMillis))
       }
       yield* Effect.addFinalizer(() =>
         Effect.sync(() => {

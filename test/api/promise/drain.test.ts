@@ -1,0 +1,112 @@
+/** What `drainTimeout` does to the jobs that `close` still waits for. */
+import { assert, describe, it } from "@effect/vitest"
+import { DlockPromise } from "../../../src/index.js"
+import { ttl, World } from "../lifetime/search.js"
+import { manualJob, untilAborted } from "./support.js"
+
+type Locks = DlockPromise.Instance
+type Job = (context: { readonly signal: AbortSignal }) => Promise<unknown>
+
+const drainTimeout = 2_000
+const keep = "1 hour"
+
+const begin = async (options: DlockPromise.InstanceOptions = { drainTimeout }) => {
+  const world = new World()
+  const [old, next] = [await world.instance("old", options), await world.instance("next")]
+  /** Has what the promise has resolved with, or the tag of its error. */
+  const watch = (promise: Promise<unknown>) => {
+    const seen: { end?: unknown } = {}
+    void promise.then((value) => seen.end = value, (error: { readonly _tag?: string }) => seen.end = error._tag)
+    return seen
+  }
+  /** The old process closes while it leads a shared job that the next one follows. */
+  const deploy = async (job: (old: Locks) => Job) => {
+    const own = watch(old.fanout("id", job(old), { keep }))
+    await world.elapse(10)
+    const follower = watch(next.fanout("id", () => "restarted", { keep }))
+    await world.elapse(10)
+    return { own, follower, closing: watch(old.close().then(() => "closed")) }
+  }
+  return { world, old, next, watch, deploy }
+}
+
+const returnsEarly: Job = ({ signal }) => untilAborted(signal).then(() => "partial")
+
+describe("`drainTimeout`", () => {
+  const jobs: Record<string, (old: Locks) => Job> = {
+    "throws": () => ({ signal }) => untilAborted(signal).then(() => signal.throwIfAborted()),
+    "returns early": () => returnsEarly,
+    "has a fallback for its inner lock": (old) => () => old.withLock("inner", returnsEarly).catch(() => "fallback"),
+    "has a fallback for an inner shared job": (old) => () => old.fanout("inner", returnsEarly).catch(() => "fallback")
+  }
+  it.for(Object.entries(jobs))("R78: A follower restarts a shared job that %s", async ([, job]) => {
+    const { deploy, world } = await begin()
+    const { closing, follower, own } = await deploy(job)
+    await world.elapse(drainTimeout - 1)
+    assert.deepStrictEqual([own, follower, closing], [{}, {}, {}])
+    await world.elapse(50)
+    assert.deepStrictEqual([own.end, follower.end, closing.end], ["BackendError", "restarted", "closed"])
+  })
+
+  const payments: Record<string, (old: Locks, pay: () => Promise<string>) => Job> = {
+    "takes no signal": (_, pay) => pay,
+    "has `abortJob: false`": (old, pay) => () =>
+      old.withLock("account", () => old.withLock("card", pay), { abortJob: false })
+  }
+  it.for(Object.entries(payments))("R78: A payment that %s is not repeated", async ([, payment]) => {
+    const { deploy, world } = await begin()
+    const { closing, follower } = await deploy((old) => payment(old, () => world.sleep(5_000).then(() => "paid")))
+    await world.elapse(5_100)
+    assert.deepStrictEqual([follower.end, closing.end], ["paid", "closed"])
+  })
+
+  it("G99: A job that goes on keeps its lock, and can still make calls", async () => {
+    const { next, old, watch, world } = await begin()
+    const job = manualJob()
+    let refund: unknown
+    const own = watch(old.withLock("key", async (context) => {
+      await job.run(context)
+      refund = await old.withLock("refund", ({ signal }) => !signal.aborted)
+    }))
+    await world.elapse(10)
+    const waiter = watch(next.withLock("key", () => "served"))
+    void old.close()
+    await world.elapse(drainTimeout + 2 * ttl)
+    assert.deepInclude((await job.started).reason, { _tag: "BackendError", outcome: "Unknown" })
+    assert.deepStrictEqual([own, waiter], [{}, {}])
+    job.resolve()
+    await world.elapse(50)
+    assert.deepStrictEqual([refund, own.end, waiter.end], [true, "BackendError", "served"])
+  })
+
+  it("R84: It stops the inner calls of a leader, which `close` alone lets finish", async () => {
+    const { old, watch, world } = await begin()
+    old.leader("key", () => old.withLock("inner", returnsEarly))
+    await world.elapse(10)
+    const closing = watch(old.close().then(() => "closed"))
+    await world.elapse(drainTimeout - 1)
+    assert.isEmpty(closing)
+    await world.elapse(50)
+    assert.strictEqual(closing.end, "closed")
+  })
+
+  it("R78: It ends a call that only follows a job elsewhere, and spares that job", async () => {
+    const { next, old, watch, world } = await begin()
+    const job = manualJob()
+    void next.fanout("id", job.run)
+    await world.elapse(10)
+    const [own, closing] = [watch(old.fanout("id", job.run)), watch(old.close().then(() => "closed"))]
+    await world.elapse(drainTimeout + 50)
+    assert.deepStrictEqual([own.end, closing.end, (await job.started).aborted], ["BackendError", "closed", false])
+  })
+
+  it("By default there is no limit", async () => {
+    const { deploy, world } = await begin({})
+    const { closing } = await deploy(() => returnsEarly)
+    await world.elapse(60_000)
+    assert.isEmpty(closing)
+  })
+
+  it("`make` rejects an invalid value", () =>
+    assert.throws(() => DlockPromise.make({ drainTimeout: Number.NaN }), TypeError, "`drainTimeout`"))
+})
