@@ -18,7 +18,6 @@ import { ticksOf } from "./rules/ticks.js"
 
 export interface Definition extends Plan {
   readonly key: string
-  readonly maxRunMillis: number
   readonly lockOptions: Lock.Options
 }
 
@@ -31,19 +30,21 @@ const cronOptions = {
 export const define = (key: string, expression: string, options: Partial<CronOptions> = {}): Definition => {
   Input.checkObject(options, `{ maxRun: "1 hour", recover: false }`)
   refuseUnknown("cron", unknownIn(options, cronOptions), `Its options are ${inBackticks(Object.keys(cronOptions))}`)
-  const { lockDelay, maxDelay = "1 hour", maxRun, metadata, recover, retry, timeZone = "UTC", ttl } = options
+  const { lockDelay, maxDelay, maxRun, metadata, recover, retry, timeZone = "UTC", ttl } = options
   if (maxRun === undefined || recover === undefined) throw missingOptions({ maxRun, recover })
   const lockOptions = { ttl, lockDelay, metadata, awaitRelease: true }
   LockOptions.decode(lockOptions, { ttlMillis: Infinity, delayMillis: 0 })
-  const maxDelayMillis = Durations.maxDelayMillis(maxDelay)
+  const isMaxDelayGiven = maxDelay !== undefined
+  const maxDelayMillis = Durations.maxDelayMillis(isMaxDelayGiven ? maxDelay : "1 hour")
   return {
     key,
     ticks: parse(expression, zoneOf(timeZone)),
     schedule: [...expression.trim().split(/\s+/), timeZone].join(" "),
     maxDelayMillis,
+    isMaxDelayGiven,
     maxRunMillis: Durations.millisOrInfinity("maxRun", maxRun),
     recovers: Input.flag("recover", recover),
-    retry: retry === undefined ? undefined : retryOf(retry, maxDelayMillis),
+    retry: retry === undefined ? undefined : retryOf(retry, isMaxDelayGiven ? maxDelayMillis : Infinity),
     lockOptions
   }
 }

@@ -182,6 +182,95 @@ describe.concurrent("`retry`", () => {
     }))
 })
 
+describe.concurrent("Without `maxDelay`", () => {
+  /** Its tick is at minute 5. */
+  const nightly = { when: "5 0 * * *", maxRun: "2 hours", ttl: "1 hour", recover: true } as const
+  const toMinute = ({ at }: Fleet, minute: number) => at(minute * 60, 300)
+
+  const retries = [
+    ["Each retry gets the `maxRun` and the delay of the attempts before it", {}, [10, 30, 70]],
+    ["But a given one limits all", { maxDelay: "1 hour" }, []]
+  ] as const
+  for (const [name, given, delays] of retries) {
+    test(`R88: ${name}`, (fleet) =>
+      Effect.gen(function*() {
+        const untils: Array<number> = []
+        const onAdvance: HostOptions["onAdvance"] = (send, offer) => {
+          if (offer?.retry) untils.push(offer.retry.until / 60_000)
+          return send
+        }
+        const work = Effect.delay(failing, "70 minutes")
+        yield* fleet.host({ ...nightly, ...given, retry: { times: 3, delay: "10 minutes" }, work, onAdvance })
+        yield* toMinute(fleet, 400)
+        assert.deepStrictEqual(untils, delays.map((minutes, i) => 5 + 60 + 120 * (i + 1) + minutes))
+        assert.lengthOf(fleet.starts, delays.length + 1)
+      }))
+  }
+
+  const returns = [
+    ["a first start has an hour", 0, 70, "Missed"],
+    ["a restart also has one `maxRun`", 75, 180, "Succeeded"],
+    ["a restart has no time for retries that have not come", 75, 190, "Unfinished"]
+  ] as const
+  for (const [name, from, to, expected] of returns) {
+    test(`R72: ${name}`, (fleet) =>
+      Effect.gen(function*() {
+        const { shutDown } = yield* fleet.host({ ...nightly, retry, work: Effect.never })
+        yield* Effect.all([toMinute(fleet, from), shutDown, toMinute(fleet, to)])
+        yield* Effect.andThen(fleet.host({ ...nightly, retry }), toMinute(fleet, to + 5))
+        assert.strictEqual(yield* fleet.state, expected)
+      }))
+  }
+
+  test("R72: a run that always causes a shutdown gives up", (fleet) =>
+    Effect.gen(function*() {
+      for (const minute of [80, 140, 200, 205]) {
+        const { shutDown } = yield* fleet.host({ ...nightly, work: Effect.never })
+        yield* Effect.andThen(toMinute(fleet, minute), shutDown)
+      }
+      assert.deepStrictEqual([yield* fleet.state, fleet.starts.length], ["Unfinished", 3])
+    }))
+})
+
+describe.concurrent("The late end of a lost attempt", () => {
+  /** Attempt 1 fails at 301, and is cut off until it has lost its lock. Returns its link. */
+  const failUnheard = ({ at, host }: Fleet, options: HostOptions) =>
+    Effect.gen(function*() {
+      const { link } = yield* host({ ...options, work: Effect.delay(failing, 1_500) })
+      yield* at(301)
+      link.isCut = true
+      return link
+    })
+
+  for (const [name, given] of [["with", { retry }], ["without", {}]] as const) {
+    test(`R72: does not replace the restart, ${name} \`retry\`, so an operator can stop the tick`, (fleet) =>
+      Effect.gen(function*() {
+        const { at, failing: gauge, host, key, operator, starts, state } = fleet
+        const options = { when, recover: true, ...given }
+        const link = yield* failUnheard(fleet, options)
+        yield* Effect.andThen(host({ ...options, work: Effect.never }), at(316))
+        link.isCut = false
+        yield* at(330)
+        assert.deepInclude(yield* statusIn(fleet), { state: "Running", attempt: 2 })
+        assert.strictEqual(yield* gauge, 0)
+        yield* Effect.andThen(operator.askRelease(key), at(400))
+        assert.deepStrictEqual([yield* state, ...starts], ["Cancelled", "300/1", "300/2"])
+      }))
+  }
+
+  test("R72: prevents the restart if it is stored just before that", (fleet) =>
+    Effect.gen(function*() {
+      const link = yield* failUnheard(fleet, { when, recover: true })
+      const onAdvance: HostOptions["onAdvance"] = (send, offer) => {
+        if (offer?.attempt !== 2) return send
+        link.isCut = false
+        return Effect.delay(send, 3_000)
+      }
+      yield* Effect.andThen(fleet.host({ when, recover: true, onAdvance }), fleet.at(330))
+      assert.deepStrictEqual([yield* fleet.state, ...fleet.starts], ["Failed", "300/1"])
+    }))
+})
+
 describe.concurrent("`rerun`", () => {
   test("R88: It runs a failed tick after `maxDelay`, records the result, and ends the alert", (fleet) =>
     Effect.gen(function*() {

@@ -74,7 +74,8 @@ for (const [retry, expected] of invalidRetries) {
     Effect.gen(function*() {
       const { dlock } = yield* start()
       // SAFETY: JavaScript can pass anything.
-      const cause = yield* Effect.flip(Effect.sandbox(schedule(dlock, "@daily", { retry: retry as never })))
+      const options = { maxDelay: "1 hour", retry: retry as never } as const
+      const cause = yield* Effect.flip(Effect.sandbox(schedule(dlock, "@daily", options)))
       assert.match(String(Cause.squash(cause)), expected)
     }))
 }

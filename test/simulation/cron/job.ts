@@ -13,12 +13,13 @@ const outage = new BackendError({ operation: "fanout", reason: "Timeout", outcom
 
 const workOf = (
   world: World,
-  { options, period }: Profile,
+  { failsLate, options, period }: Profile,
   isSick: boolean
 ): Effect.Effect<void, string | BackendError> => {
   const { random } = world
   if (isSick) return Effect.delay(Effect.fail("sick"), random.between(0, 200))
   if (world.isClosing) return Effect.sleep(10)
+  if (failsLate && random.chance(0.6)) return Effect.fail("failed")
   const busy = Effect.sleep(random.between(0, random.pick([20, 1_500, 1.5 * period])))
   const untilHealed: Effect.Effect<void> = Effect.suspend(() =>
     world.isClosing ? Effect.void : Effect.andThen(Effect.sleep(1_000), untilHealed)

@@ -27,6 +27,7 @@ interface Write {
   readonly sentAt: number
   readonly answeredAt: number
   readonly storeTime: number
+  readonly isOffered: boolean
   /** Whether it reopens a tick while a call of `rerun` is waiting in its process. */
   readonly isForRerun: boolean
 }
@@ -42,6 +43,8 @@ export interface Run {
   readonly startedAt: number
   /** When its start was sent to the store, and not refused, by the world's clock. */
   readonly claimedAt: number
+  /** By the world's clock. */
+  readonly calledAt: number
   readonly start: Write | undefined
   readonly events: Array<RunEvent>
   hasExited: boolean
@@ -52,6 +55,9 @@ export interface Run {
 const iso = (tick: number): string => new Date(tick).toISOString()
 
 const nameOf = ({ attempt, process, tick }: Run): string => `attempt ${attempt} at ${iso(tick)} in ${process.name}`
+
+/** The attempts at a tick before any retry or rerun. */
+const firstSeries = "0 0"
 
 export class CronJudge {
   /** The first tick that came after the faults and has succeeded. */
@@ -89,6 +95,7 @@ export class CronJudge {
   watch(process: Process, store: Stores): Stores {
     const advance: Stores["advance"] = (key, offer) =>
       Effect.suspend(() => {
+        if (offer !== undefined && this.isSecondWrite(process, offer.record)) return store.advance(key, offer)
         const sentAt = this.world.now
         const isForRerun = offer?.record.state === "Running" && offer.record.isReopened === true &&
           this.rerunning.includes(process)
@@ -100,7 +107,7 @@ export class CronJudge {
         return Effect.map(answered, (answer) => {
           const times = { sentAt, answeredAt: this.world.now, storeTime: answer.now, isForRerun }
           if (this.edit !== undefined) this.edit.since ??= answer.now
-          if (offer !== undefined) this.writes.push({ process, record: offer.record, ...times })
+          if (offer !== undefined) this.writes.push({ process, record: offer.record, isOffered: answer.isOffered, ...times })
           return answer
         })
       })
@@ -110,6 +117,13 @@ export class CronJudge {
         return store.leave(items)
       })
     return { ...store, advance, leave }
+  }
+
+  /** A restart after a loss is stored twice. The first write is its start. */
+  private isSecondWrite(process: Process, { attempt, fence, isReopened, state, tick }: CronRecord): boolean {
+    const first = this.writes.findLast((write) => write.process === process && write.record.state === "Running")?.record
+    return state === "Running" && isReopened === true && first?.tick === tick && first.attempt === attempt &&
+      first.fence === fence && !first.isReopened
   }
 
   watchRerun(process: Process, rerun: Effect.Effect<boolean, unknown>): Effect.Effect<void> {
@@ -129,7 +143,7 @@ export class CronJudge {
     const tick = scheduledAt.getTime()
     const start = this.writes.findLast((write) => write.process === process && write.record.state === "Running")
     const claimedAt = start ? this.mayBeStoredSince.get(start.record) ?? start.sentAt : world.now
-    const times = { startedAt: process.now(), claimedAt, releasedAt: Infinity }
+    const times = { startedAt: process.now(), claimedAt, calledAt: world.now, releasedAt: Infinity }
     const run: Run = { process, lease, tick, attempt, fence, start, events: [], hasExited: false, ...times }
     const name = nameOf(run)
     this.runs.push(run)
@@ -260,10 +274,23 @@ export class CronJudge {
     if (lossyFaults.some((fault) => world.counts.has(fault))) return world.count("worlds that can lose writes")
     for (const run of this.runs) this.checkRepeat(run)
     for (const run of this.runs) this.checkReopening(run)
+    for (const run of this.runs) this.checkLateEnds(run)
     for (let tick = recordedAt - recordedAt % period + period; tick < healedTick; tick += period) {
       const isDone = this.runs.some((run) => run.tick === tick && run.events.includes("succeeded"))
       world.count(isDone ? "ticks done" : "ticks reported")
       if (!isDone && !this.reported.has(tick)) world.violate("a tick is done, or somebody is told", iso(tick))
+    }
+  }
+
+  /** R72: an end that is sent after a later attempt has begun does not replace that, unless it is a success. */
+  private checkLateEnds(run: Run): void {
+    for (const { isOffered, record, sentAt } of this.endsOf(run)) {
+      const restart = this.runs.find(({ calledAt, start, tick }) =>
+        tick === run.tick && start !== undefined && start.record.attempt > record.attempt && calledAt < sentAt
+      )
+      if (restart === undefined || record.state === "Succeeded") continue
+      if (record.state === "Failed" && !restart.start?.record.isReopened) this.world.count("failures after a restart")
+      if (isOffered) this.world.violate("a late end does not replace a restart", nameOf(run))
     }
   }
 
@@ -272,22 +299,22 @@ export class CronJudge {
     const reruns = this.offers.filter(({ isForRerun, record }) =>
       isForRerun && record.tick === tick && start?.record.isReopened && record.attempt <= start.record.attempt
     )
-    return `${start?.record.retries} ${Math.max(0, ...reruns.map(({ record }) => record.attempt))}`
+    return `${start?.record.retries ?? 0} ${Math.max(0, ...reruns.map(({ record }) => record.attempt))}`
   }
 
   /** R88: counts the retries of a tick by its runs, and checks what has come before each. */
   private checkReopening(run: Run): void {
     const { profile: { options: { retry } }, world } = this
-    const { claimedAt, start, tick } = run
+    const { claimedAt, tick } = run
     const name = nameOf(run)
     const isDone = ({ answeredAt, record }: Write) =>
       record.tick === tick && record.state === "Succeeded" && answeredAt < claimedAt
     if (this.writes.some(isDone)) world.violate("a tick that has succeeded does not run again", name)
     const earlier = this.runs.filter((other) => other.tick === tick && other.claimedAt < claimedAt)
-    if (!start?.record.isReopened || earlier.some((other) => this.seriesOf(other) === this.seriesOf(run))) return
+    if ([firstSeries, ...earlier.map((other) => this.seriesOf(other))].includes(this.seriesOf(run))) return
     const ofTick = this.offers.filter(({ record }) => record.tick === tick)
     const reruns = new Set(ofTick.flatMap(({ isForRerun, record }) => isForRerun ? [record.attempt] : [])).size
-    const series = new Set([...earlier, run].flatMap((one) => one.start?.record.isReopened ? [this.seriesOf(one)] : []))
+    const series = new Set([...earlier, run].map((one) => this.seriesOf(one)).filter((one) => one !== firstSeries))
     if (series.size > reruns + (retry?.times ?? 0)) world.violate("a tick has at most `times` retries", name)
     if (reruns > 0) return
     world.count(series.size > 1 ? "further retries" : "first retries")

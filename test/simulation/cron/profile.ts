@@ -11,6 +11,8 @@ export interface Profile {
   readonly hitRate: number
   /** The probability that a request for the record is late, and that its reply is. */
   readonly delayRate: number
+  /** Whether first attempts often fail early, and lose their lock before the store hears of that. */
+  readonly failsLate?: true
   readonly options: {
     readonly ttl: number
     readonly lockDelay: number
@@ -36,3 +38,8 @@ export const profileOf = (random: Random): Profile => ({
     retry: random.pick([undefined, undefined, { times: 1, delay: 700 }, { times: 3, delay: 100 }])
   }
 })
+
+/** Leaves time for a restart before the failure arrives. */
+export const withLateFailures = ({ options, ...profile }: Profile): Profile => (
+  { ...profile, failsLate: true, period: 10_000, hitRate: 0, options: { ...options, maxDelay: 3_600_000, recover: true } }
+)

@@ -14,6 +14,7 @@ const events = [
   ...["runs of a tick that stayed due", "sick hosts", "sick hosts after an outage"],
   ...["owed runs at an earlier tick", "owed runs at a later tick"],
   ...["first retries", "further retries", "reruns", "reruns refused", "reruns after maxDelay"],
+  "failures after a restart",
   "logged: did not finish, and is not repeated",
   "logged: drops ticks for a later one",
   "logged: missed a tick by more than `maxDelay`"

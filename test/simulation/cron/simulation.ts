@@ -23,7 +23,7 @@ import { World } from "../world.js"
 import { jobOf } from "./job.js"
 import { CronJudge } from "./judge.js"
 import type { Profile } from "./profile.js"
-import { key, profileOf } from "./profile.js"
+import { key, profileOf, withLateFailures } from "./profile.js"
 import type { Fleet, Topology } from "./topologies.js"
 import { lossyFaults, quorum, singleServer } from "./topologies.js"
 
@@ -53,7 +53,8 @@ class Simulation implements Fleet {
   constructor(private readonly world: World) {
     world.latencyMillisMax = world.random.pick([1, 5, 30])
     world.hasReplicas = world.seed % 8 === 1
-    this.profile = profileOf(world.random)
+    const profile = profileOf(world.random)
+    this.profile = world.seed % 7 === 1 ? withLateFailures(profile) : profile
     // The others have `graceAfterRestart: 0`.
     world.hasDefaultGrace = world.seed % 5 !== 0
     if (world.hasDefaultGrace) world.graceMillis = this.profile.options.ttl + this.profile.options.lockDelay
@@ -74,7 +75,7 @@ class Simulation implements Fleet {
     world.log(process.name, () => "starts")
     const watch = (store: Stores) => {
       stores.set(process, store)
-      return judge.watch(process, this.delayed(store, process))
+      return this.delayingFailures(judge.watch(process, this.delayed(store, process)))
     }
     const aim = Effect.sync(() => this.aimAt(process))
     const admit = this.admitIn(process)
@@ -130,6 +131,21 @@ class Simulation implements Fleet {
       ...store,
       advance: (key, offer) => delay.pipe(Effect.flatMap(() => store.advance(key, offer)), Effect.tap(() => delay))
     }
+  }
+
+  /** Random faults would seldom keep a failure from the store until its lock is gone and its tick has restarted. */
+  private delayingFailures(store: Stores): Stores {
+    const { world, world: { random } } = this
+    if (!this.profile.failsLate) return store
+    // A new process reads the record at once, while the others only poll.
+    const loseLock = Effect.map(Effect.ignore(revoke(store, key, "lock", false, undefined)), this.startSoon)
+    const advance: Stores["advance"] = (key, offer) =>
+      Effect.suspend(() => {
+        const send = Effect.suspend(() => store.advance(key, offer))
+        if (offer?.record.state !== "Failed" || offer.record.isReopened || world.isClosing) return send
+        return Effect.andThen(loseLock, Effect.delay(send, random.between(1_000, 5_000)))
+      })
+    return { ...store, advance }
   }
 
   /** Stands for the other jobs of a busy process. */

@@ -28,6 +28,7 @@ export const isFailure = (ending: Ending): boolean => ending === "Failed" || end
 
 /** Whether the last settled tick did not succeed. A retry does not interrupt the alert. */
 export const isFailing = (record: CronRecord): boolean => {
-  const settled = isOpen(record) && !record.isReopened ? record.before : record.state
+  // A restart after a loss reopens a tick that has not settled, so only `before` tells it from a retry.
+  const settled = isOpen(record) && (!record.isReopened || record.losses > 0) ? record.before : record.state
   return settled !== "Succeeded" && settled !== "New"
 }
