@@ -14,8 +14,8 @@ import { down, failFor, local, NotFound } from "../api/fanout/localErrors.suite.
 import { makeJob } from "../api/fanout/sharing.suite.js"
 import { redisUrl, sharedRedis } from "../support/needs.js"
 import { newKey, untilFollowers } from "../support/processes.js"
-import { redis } from "../support/redisServer.js"
 import { untilRechecked } from "../support/rechecks.js"
+import { redis } from "../support/redisServer.js"
 import { previousIndex } from "./previous.js"
 
 const released: Pick<typeof Present, "Dlock" | "Fencing"> = await import(previousIndex().href)

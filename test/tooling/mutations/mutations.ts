@@ -460,8 +460,8 @@ export const mutations: ReadonlyArray<Mutation> = [
   {
     name: "a job misses an abort from before its start",
     rule: "G99",
-    file: "src/internal/promise/nestedJobs.ts",
-    find: "if (signal.aborted) abort()",
-    replace: "if (false) abort()"
+    file: "src/internal/promise/run.ts",
+    find: "if (signal.aborted) this.stop(signal.reason)",
+    replace: "if (false) this.stop(signal.reason)"
   }
 ]
