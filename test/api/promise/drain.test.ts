@@ -50,14 +50,29 @@ describe("`drainTimeout`", () => {
 
   const payments: Record<string, (old: Locks, pay: () => Promise<string>) => Job> = {
     "takes no signal": (_, pay) => pay,
-    "has `abortJob: false`": (old, pay) => () =>
-      old.withLock("account", () => old.withLock("card", pay), { abortJob: false })
+    "has `abortJob: false`": (old, pay) => async ({ signal }) => {
+      const receipt = await old.withLock("account", () => old.withLock("card", pay), { abortJob: false })
+      signal.throwIfAborted()
+      return receipt
+    }
   }
   it.for(Object.entries(payments))("R78: A payment that %s is not repeated", async ([, payment]) => {
     const { deploy, world } = await begin()
     const { closing, follower } = await deploy((old) => payment(old, () => world.sleep(5_000).then(() => "paid")))
     await world.elapse(5_100)
     assert.deepStrictEqual([follower.end, closing.end], ["paid", "closed"])
+  })
+
+  it("R78: It spares a shared job that a job with `abortJob: false` waits for, and the locks inside that", async () => {
+    const { old, watch, world } = await begin()
+    const step: Job = ({ signal }) => world.sleep(5_000).then(() => signal.aborted)
+    const token: Job = (context) => Promise.all([step(context), old.withLock("refresh", step)])
+    const payment = watch(old.withLock("account", () => old.fanout("token", token), { abortJob: false }))
+    const other = watch(old.fanout("other", step))
+    await world.elapse(10)
+    void old.close()
+    await world.elapse(5_100)
+    assert.deepStrictEqual([payment.end, other.end], [[false, false], "BackendError"])
   })
 
   it("G99: A job that goes on keeps its lock, and can still make calls", async () => {
