@@ -35,6 +35,7 @@ export const wrapStore = (
       confirm: (items) => wrap(flights.confirm(items)),
       readCached: (request) => wrap(flights.readCached(request)),
       forget: (id) => wrap(flights.forget(id)),
+      cancel: (id) => wrap(flights.cancel(id)),
       inspect: (id) => wrap(flights.inspect(id))
     }
   }

@@ -3,7 +3,7 @@
  * its leader does, so the one that leads next has the longer limit too.
  */
 import type { Caller } from "./caller.js"
-import { fanoutError, interrupted } from "./payload.js"
+import { fanoutError, interrupted, isCancelled } from "./payload.js"
 
 /** An id that is forgotten only loses one more run. */
 const idsMax = 1_000
@@ -21,7 +21,7 @@ export class OrphanLimits {
   /** A run that the caller has led or followed has ended. */
   onEnd(caller: Caller | undefined, payload: string): void {
     // A job that was interrupted before its limit does not show how long it needs.
-    if (caller?.terms.orphanMillis === undefined || payload.startsWith(interrupted)) return
+    if (caller?.terms.orphanMillis === undefined || payload.startsWith(interrupted) || isCancelled(payload)) return
     const { millisById } = this
     const millis = this.millisFor(caller)
     millisById.delete(caller.id)

@@ -6,6 +6,7 @@ import { servedAs } from "../port/cacheAge.js"
 import type {
   CacheAnswer,
   CacheRequest,
+  CancelRequest,
   FinishAnswer,
   FinishRequest,
   FlightAnswer,
@@ -22,6 +23,7 @@ interface LeaderRecord {
   readonly token: string
   readonly since: number
   readonly metadata: string
+  readonly inbox: string
   ends: number
   ttlMillis: number
   /** When `forget` was first called during this run (R55, read your writes). */
@@ -58,6 +60,8 @@ export interface FlightRecord {
   /** Tokens whose finish was accepted, with the answer for a late copy of it (R33, late finishes). */
   readonly done: Map<string, { readonly answer: FinishAnswer; readonly until: number }>
   cached: CacheRecord | undefined
+  /** The latest cancellation, until another token joins (R90, cancellations). */
+  cancelled: { readonly outcome: Finished; readonly until: number } | undefined
 }
 
 export interface MemoryFlightMessage {
@@ -88,7 +92,8 @@ export const emptyFlight = (): FlightRecord => ({
   served: new Map(),
   tombstones: new Map(),
   done: new Map(),
-  cached: undefined
+  cached: undefined,
+  cancelled: undefined
 })
 
 const isLong = (payload: string): boolean =>
@@ -138,12 +143,13 @@ const sweep = (flight: FlightRecord, nowMillis: number): void => {
 /** Whether the server can forget the flight. */
 export const isExpired = (flight: FlightRecord, nowMillis: number): boolean => lastsUntil(flight) <= nowMillis
 
-const lead = (flight: FlightRecord, call: FlightCall, token: string, ttlMillis: number): void => {
+const lead = (flight: FlightRecord, call: FlightCall, token: string, ttlMillis: number, inbox: string): void => {
   if (flight.leader) flight.tombstones.set(flight.leader.token, call.notAfter)
   flight.followers.delete(token)
   flight.leader = {
     token,
     ttlMillis,
+    inbox,
     since: call.nowMillis,
     metadata: call.metadata,
     ends: call.nowMillis + Math.ceil(ttlMillis),
@@ -162,7 +168,7 @@ const renew = (flight: FlightRecord, call: FlightCall, token: string, ttlMillis:
   const follower = flight.followers.get(token)
   if (follower === undefined || follower.until <= call.nowMillis) return
   if (hasLeader(flight, call.nowMillis)) follower.until = Math.max(follower.until, ends)
-  else lead(flight, call, token, ttlMillis)
+  else lead(flight, call, token, ttlMillis, follower.inbox)
 }
 
 const liveFollowers = (flight: FlightRecord, nowMillis: number): number =>
@@ -201,6 +207,11 @@ const readCache = ({ cached }: FlightRecord, nowMillis: number) => {
 const isFresh = (cache: CacheRecord & { readonly ageMillis: number }, { acceptsFailure, keepMillis }: Freshness) =>
   cache.ageMillis < cache.keepMillis && cache.ageMillis <= keepMillis && (acceptsFailure || !cache.isFailure)
 
+const readCancellation = ({ cancelled, served }: FlightRecord, { nowMillis }: FlightCall, token: string) => {
+  const missed = served.get(token) ?? cancelled
+  return missed && missed.until > nowMillis ? outcomeOf(missed.outcome) : undefined
+}
+
 export const join = (flight: FlightRecord, call: FlightCall, request: JoinRequest, inbox: string): JoinAnswer => {
   const { replaces, keepMillis, rejects, token, ttlMillis } = request
   expire(flight, call.nowMillis)
@@ -212,6 +223,9 @@ export const join = (flight: FlightRecord, call: FlightCall, request: JoinReques
   const isNew = flight.leader?.token !== token &&
     ![flight.followers, flight.served, flight.tombstones, flight.done].some((entries) => entries.has(token))
   if (isNew) {
+    const cancellation = replaces === undefined ? undefined : readCancellation(flight, call, replaces)
+    if (cancellation !== undefined) return cancellation
+    flight.cancelled = undefined
     const cache = keepMillis > 0 ? readCache(flight, call.nowMillis) : undefined
     if (cache && cache.run !== rejects && isFresh(cache, request)) {
       return { _tag: "Cached", run: cache.run, payload: cache.payload }
@@ -220,7 +234,7 @@ export const join = (flight: FlightRecord, call: FlightCall, request: JoinReques
       const { notAfter, nowMillis } = call
       flight.followers.set(token, { inbox, notAfter, until: nowMillis + Math.ceil(ttlMillis) })
     } else {
-      lead(flight, call, token, ttlMillis)
+      lead(flight, call, token, ttlMillis, inbox)
     }
   } else {
     renew(flight, call, token, ttlMillis)
@@ -243,7 +257,7 @@ export const finish = (flight: FlightRecord, call: FlightCall, request: FinishRe
   sweep(flight, call.nowMillis)
   const done = flight.done.get(token)
   if (done !== undefined) return done.answer
-  if (flight.leader?.token !== token) return { _tag: "Superseded" }
+  if (flight.leader?.token !== token) return readCancellation(flight, call, token) ?? { _tag: "Superseded" }
   const { forgottenAt } = flight.leader
   const answer: FinishAnswer = forgottenAt === undefined ? { _tag: "Accepted" } : { _tag: "Forgotten", forgottenAt }
   const outcome: Finished = { payload, finishedAt: forgottenAt ?? call.nowMillis }
@@ -263,6 +277,26 @@ export const finish = (flight: FlightRecord, call: FlightCall, request: FinishRe
   }
   flight.followers.clear()
   return answer
+}
+
+export const cancel = (flight: FlightRecord, call: FlightCall, request: CancelRequest): boolean => {
+  sweep(flight, call.nowMillis)
+  const copied = flight.done.get(request.token)
+  if (copied !== undefined) return copied.answer._tag === "Accepted"
+  const { followers, leader } = flight
+  if (leader) followers.set(leader.token, { inbox: leader.inbox, notAfter: call.notAfter, until: Infinity })
+  const until = followers.size === 0 ? call.notAfter : call.nowMillis + Math.ceil(request.retentionMillis)
+  flight.done.set(request.token, { answer: { _tag: followers.size === 0 ? "Superseded" : "Accepted" }, until })
+  if (followers.size === 0) return false
+  const outcome: Finished = { payload: request.payload, finishedAt: call.nowMillis }
+  flight.leader = undefined
+  flight.cancelled = { outcome, until }
+  for (const [token, { inbox, notAfter }] of followers) {
+    flight.served.set(token, { outcome, notAfter, until })
+    call.messages.push({ what: "outcome", inbox, token, outcome })
+  }
+  followers.clear()
+  return true
 }
 
 export const leave = (flight: FlightRecord, call: FlightCall, { returnsRevalidation, token }: LeaveRequest): void => {

@@ -57,6 +57,7 @@ export const setup = Effect.gen(function*() {
     fetch: fetch.call,
     readCached: () => Effect.die("not used here"),
     forget: () => Effect.die("not used here"),
+    cancel: () => Effect.die("not used here"),
     inspect: () => Effect.die("not used here"),
     serverMillisAtMost: (_id, localMillis) => localMillis + 1 + ahead
   }

@@ -178,6 +178,7 @@ describe("the keys of a flight", () => {
         "#ends",
         "#ttl",
         "#about",
+        "#inbox",
         "B"
       ])
     }))

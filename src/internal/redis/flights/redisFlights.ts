@@ -1,10 +1,10 @@
 /** Implements the flight port on Redis. It shares the connections, the inbox and the server's time with the leases. */
 import * as Effect from "effect/Effect"
-import type { FlightStore } from "../../port/flightStore.js"
+import type { CancelRequest, FlightStore } from "../../port/flightStore.js"
 import * as Key from "../../port/key.js"
 import * as Lua from "../lua/generated.js"
 import type { Subscriber } from "../pubsub/subscriber.js"
-import { refusal } from "../sending/request.js"
+import { refusal, tooLate } from "../sending/request.js"
 import type { Context } from "./flightRequests.js"
 import { agesFrom, Finish, Join, ReadCached } from "./flightRequests.js"
 
@@ -86,6 +86,18 @@ export const make = (options: Options): FlightStore => {
   const forget: FlightStore["forget"] = (id) =>
     sender.send({ script: Lua.forget, input: () => ({ flight: keysOf(id) }), read: () => Effect.void })
 
+  const cancel = (request: CancelRequest, wasLate = false): ReturnType<FlightStore["cancel"]> =>
+    sender.send({
+      script: Lua.cancelFlight,
+      needsServerTime: true,
+      input: () => ({ ...request, flight: keysOf(request.id), notAfter: server.millisAt(request.until) }),
+      read: ({ _tag }) => {
+        if (_tag !== "Late") return Effect.succeed(_tag === "Accepted")
+        // R3 (late requests): the reply has corrected what this process knows of the server's clock.
+        return wasLate ? Effect.fail(tooLate("cancel")) : cancel(request, true)
+      }
+    })
+
   const inspect: FlightStore["inspect"] = (id) =>
     sender.send({
       script: Lua.inspectFlight,
@@ -111,6 +123,7 @@ export const make = (options: Options): FlightStore => {
     readCached: (request) => sender.send(new ReadCached(context, request)),
     recheck: options.rechecks.recheck,
     forget,
+    cancel: (request) => cancel(request),
     inspect,
     fetch
   }

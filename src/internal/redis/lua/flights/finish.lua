@@ -18,6 +18,16 @@ function serveFollowers(flight, living, run, readableUntil, payload, expiries, e
   end
 end
 
+-- Writes the entries of both lists, and returns the expiry of their index.
+function addEntries(flight, till, expiries, entries)
+  for from = 1, #expiries, MAX_ARGUMENTS do
+    local to = math.min(#expiries, from + MAX_ARGUMENTS - 1)
+    till = addDeadlines(flight.expiries, till, unpack(expiries, from, to))
+    call("HSET", flight.state, unpack(entries, from, to))
+  end
+  return till
+end
+
 -- R68 (copies of an outcome): a cluster sends each message to all of its servers. Above these sizes of a payload and of
 -- its copies for all followers, that costs more than a round trip for each follower.
 MAX_CLUSTER_INLINE_BYTES = 8192
@@ -105,13 +115,18 @@ end
 ---@param endsCache boolean whether the cached outcome ends even if this one is not cached
 ---@param endedAt integer when the job ended, by the server's clock; 0 for now
 ---@param payload payload
----@return Accepted | Forgotten | Superseded
+---@return Accepted | Forgotten | Superseded | Outcome
 return function(flight, token, notAfter, retentionMillis, keepMillis, staleMillis, isFailure, endsCache, endedAt,
   payload)
   local kind, joinNotAfter, times = openFlight(flight, token)
   ---@rare
   if kind == "d" then return acceptance(string.match(times, " (%d+)$")) end
-  if kind ~= "l" or flight.leader ~= token then return "Superseded" end
+  ---@rare
+  if kind ~= "l" or flight.leader ~= token then
+    local cancelledAt, cancellation = readCancellation(flight, kind, times)
+    if cancelledAt then return "Outcome", cancelledAt, cancellation end
+    return "Superseded"
+  end
   -- R59 (the age of an outcome): the time that this command has waited counts. The process only estimates this clock.
   endedAt = endedAt > 0 and math.min(endedAt, now) or now
   local cachedUntil = endedAt + keepMillis + staleMillis
@@ -121,7 +136,7 @@ return function(flight, token, notAfter, retentionMillis, keepMillis, staleMilli
   local outcomeCount = sweepBeforeAdding(flight, 1 + followerCount)
   local living = followerCount > 0 and livingFollowers(flight) or {}
   -- R8 (failure isolation): the first write is a delete, so a full Redis accepts the writes that follow.
-  call("HDEL", flight.state, "#leader", "#ends", "#ttl", "#about")
+  call("HDEL", flight.state, "#leader", "#ends", "#ttl", "#about", "#inbox")
 
   local readableUntil = #living > 0 and now + retentionMillis or 0
   local neededUntil = math.max(tonumber(joinNotAfter), notAfter, readableUntil)
@@ -141,11 +156,7 @@ return function(flight, token, notAfter, retentionMillis, keepMillis, staleMilli
     local keep = isFailure and "0" or text(keepMillis)
     call("HSET", flight.state, "#kept", token, "#keep", keep, "#cache", terms)
   end
-  for from = 1, #expiries, MAX_ARGUMENTS do
-    local to = math.min(#expiries, from + MAX_ARGUMENTS - 1)
-    till = addDeadlines(flight.expiries, till, unpack(expiries, from, to))
-    call("HSET", flight.state, unpack(entries, from, to))
-  end
+  till = addEntries(flight, till, expiries, entries)
   -- R21 (everything expires): there is no leader and no follower any more, so the keys must last only as long as the
   -- entries.
   call("PEXPIREAT", flight.state, till)

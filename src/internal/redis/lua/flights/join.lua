@@ -16,15 +16,20 @@
 ---@return Leads | Follows | Outcome | Cached | Gone | Late
 return function(flight, token, ttlMillis, notAfter, inbox, replaces, keepMillis, acceptsFailure, rejects, metadata)
   if notAfter - now <= 0 then return "Late" end
+  local cancelledAt, cancellation
   ---@rare
   if replaces ~= "" then
     -- R37 (never following oneself): no process should follow a token that its own process has given up.
-    local kind, joinNotAfter = openFlight(flight, replaces)
+    local kind, joinNotAfter, rest = openFlight(flight, replaces)
+    cancelledAt, cancellation = readCancellation(flight, kind, rest)
     if kind == "l" or kind == "f" then removeEntry(flight, replaces, tonumber(joinNotAfter)) end
   end
   local kind, joinNotAfter, rest = readFlight(flight, token)
   ---@rare
   if kind then return renewEntry(flight, token, ttlMillis, metadata, kind, joinNotAfter, rest) end
+  if cancelledAt then return "Outcome", cancelledAt, cancellation end
+  -- From now on, a process that joins again may come from a later run.
+  if flight.cancelled then call("HDEL", flight.state, "#cancelled") end
   local cache = keepMillis > 0 and flight.cached ~= rejects and readCache(flight)
   local payload = cache and isFresh(cache, keepMillis, acceptsFailure) and call("HGET", flight.outcomes, flight.cached)
   if payload then return "Cached", flight.cached, payload end
@@ -46,5 +51,5 @@ return function(flight, token, ttlMillis, notAfter, inbox, replaces, keepMillis,
     if flight.leader then forgetLeader(flight) end
     isNew = extendExpiry(flight, now + 2 * ttlMillis)
   end
-  return leadFlight(flight, isNew, token, notAfter, ttlMillis, metadata)
+  return leadFlight(flight, isNew, token, notAfter, ttlMillis, metadata, inbox)
 end

@@ -6,7 +6,7 @@ return function(flight, token)
   local leader = call("HGET", flight.state, "#leader")
   if not leader then refuseForeign(flight) end
   if leader ~= token then return end
-  call("HDEL", flight.state, "#leader", "#ends", "#ttl", "#about", token)
+  call("HDEL", flight.state, "#leader", "#ends", "#ttl", "#about", "#inbox", token)
   -- This includes dead followers, because their entries cannot be found without the set.
   local followers = call("ZRANGE", flight.followers, 0, -1, "WITHSCORES")
   for at = 1, #followers, 2 do

@@ -43,7 +43,7 @@ return function(inbox, metadata)
   -- One table is reused for all flights. It is cheaper to create with its fields than to let it grow.
   local flight = {
     state = "", followers = "", expiries = "", outcomes = "",
-    leader = false, ends = 0, cached = false, forgottenAt = false, till = 0
+    leader = false, ends = 0, cached = false, cancelled = false, forgottenAt = false, till = 0
   }
 
   -- The generator defines a shared function in the branch that uses it, so a batch defines only what it needs, once.

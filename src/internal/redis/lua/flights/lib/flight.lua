@@ -16,7 +16,8 @@
 
 --- The four keys of a flight, in one slot. Lua never builds these names.
 --- Beside an entry for each token, `state` has the fields #leader, #ends and #ttl of the leader's lease, #about (the
---- leader's token and metadata), #unkept and #unkeptAt (a run that was forgotten, and when), and those of cache.lua.
+--- leader's token and metadata), #inbox (its start and inbox), #unkept and #unkeptAt (a run that was forgotten, and
+--- when), #cancelled (the latest cancellation, as the rest of an entry o), and those of cache.lua.
 ---@class FlightKeys
 ---@field state key hash
 ---@field followers key sorted set: token by the end of its liveness
@@ -50,8 +51,9 @@ function readEntry(flight, token) return parseEntry(call("HGET", flight.state, t
 -- Reads the leader, the run of the cached outcome, and the entry of a token. Calculating with digits is faster than
 -- `tonumber`.
 function readFlight(flight, token)
-  local meta = call("HMGET", flight.state, "#leader", "#ends", "#ttl", "#kept", token, "#unkept", "#unkeptAt")
-  flight.leader, flight.ends, flight.cached = meta[1], (meta[2] or 0) + 0, meta[4]
+  local meta = call("HMGET", flight.state, "#leader", "#ends", "#ttl", "#kept", token, "#unkept", "#unkeptAt",
+    "#cancelled")
+  flight.leader, flight.ends, flight.cached, flight.cancelled = meta[1], (meta[2] or 0) + 0, meta[4], meta[8]
   -- R55 (read your writes).
   flight.forgottenAt = meta[1] and meta[6] == meta[1] and meta[7]
   -- All keys last at least until then. That is a ttl after the lease, because a late finish still counts (R33, late
@@ -127,7 +129,7 @@ end
 -- Removes a token. If it led, the flight has no leader any more.
 function removeEntry(flight, token, notAfter)
   if flight.leader == token then
-    call("HDEL", flight.state, "#leader", "#ends", "#ttl", "#about")
+    call("HDEL", flight.state, "#leader", "#ends", "#ttl", "#about", "#inbox")
     flight.leader, flight.ends = false, 0
   end
   call("ZREM", flight.followers, token)
@@ -170,12 +172,18 @@ end
 
 -- Makes a token the leader. R34 (followers outlive leaders): followers belong to the id, so it has all of them. `isNew`
 -- means that there is no state yet.
-function leadFlight(flight, isNew, token, notAfter, ttlMillis, metadata)
+function leadFlight(flight, isNew, token, notAfter, ttlMillis, metadata, inbox)
   local ends, ttl = text(now + ttlMillis), text(ttlMillis)
   call("HSET", flight.state, "#leader", token, "#ends", ends, "#ttl", ttl, "#about", token .. " " .. metadata,
-    token, "l " .. notAfter .. " " .. nowDigits)
+    token, "l " .. notAfter .. " " .. nowDigits, "#inbox", nowDigits .. " " .. inbox)
   if isNew then call("PEXPIREAT", flight.state, text(now + 2 * ttlMillis)) end
   return "Leads", ttlMillis, isNew and 0 or countFollowers(flight), 0
+end
+
+-- Nothing if the leader is 4.21 or earlier, which also leaves the field of the leader before it.
+function inboxOfLeader(flight)
+  local _, _, since = readEntry(flight, flight.leader)
+  return since and string.match(call("HGET", flight.state, "#inbox") or "", "^" .. since .. " (.*)$")
 end
 
 function livingFollowers(flight) return call("ZRANGEBYSCORE", flight.followers, "(" .. nowDigits, "+inf") end
@@ -194,6 +202,13 @@ function readOutcome(flight, rest)
   local payload = call("HGET", flight.outcomes, run)
   if payload then return "Outcome", finishedAt, payload end
   return "Gone"
+end
+
+-- R90 (cancellations): returns the time and the payload of a cancellation that a token with this entry has missed. It is
+-- too late to learn of one for a token without an entry once another has joined.
+function readCancellation(flight, kind, rest)
+  local missed = kind == "o" and rest or flight.cancelled
+  if missed then return select(2, readOutcome(flight, missed)) end
 end
 
 -- Renews a token, and returns its present part. R6 (monotonic expiry): it never moves an end to an earlier time, and
@@ -215,7 +230,7 @@ function renewEntry(flight, token, ttlMillis, metadata, kind, notAfter, rest)
     if ends > now then
       if flight.leader then forgetLeader(flight) end
       call("ZREM", flight.followers, token)
-      return leadFlight(flight, extendExpiry(flight, now + 2 * ttlMillis), token, notAfter, ttlMillis, metadata)
+      return leadFlight(flight, extendExpiry(flight, now + 2 * ttlMillis), token, notAfter, ttlMillis, metadata, rest)
     end
   elseif kind == "o" then
     return readOutcome(flight, rest)
