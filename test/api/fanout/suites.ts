@@ -1,6 +1,7 @@
 /** The guarantees of shared jobs, in any world. */
 import type { World } from "../../support/processes.js"
 import { caching } from "./caching.suite.js"
+import { cancelling } from "./cancelling.suite.js"
 import { jobs } from "./jobs.suite.js"
 import { leading } from "./leading.suite.js"
 import { limits } from "./limits.suite.js"
@@ -14,6 +15,7 @@ export const fanout = (world: World): void => {
   leading(world)
   jobs(world)
   caching(world)
+  cancelling(world)
   limits(world)
   localErrors(world)
 }
