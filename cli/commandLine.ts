@@ -22,6 +22,7 @@ import * as path from "node:path"
 import { isatty } from "node:tty"
 import { escaped } from "../src/internal/util/listed.js"
 import { board } from "./board/command.js"
+import { cancel } from "./cancel/command.js"
 import { cron } from "./cron/command.js"
 import { forget } from "./forget/command.js"
 import { inspect } from "./inspect/command.js"
@@ -37,7 +38,7 @@ import { top } from "./top/command.js"
 
 const root = dlock.pipe(
   Command.withDescription("Run commands under distributed locks, and inspect and release those locks."),
-  Command.withSubcommands([run, ls, cron, inspect, release, forget, top, board])
+  Command.withSubcommands([run, ls, cron, inspect, release, cancel, forget, top, board])
 )
 
 /** Arguments after `--` belong to the command that `dlock run` starts. */

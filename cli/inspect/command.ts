@@ -58,6 +58,9 @@ const describe = (inspection: Inspection): string => {
     `${inspection.kind} "${escaped(inspection.key)}": ${what}, ${waitingIn(inspection)} waiting`,
     ...holders.map(describeHolder),
     ...cache === undefined ? [] : [describeCache(cache)],
+    ...inspection.kind === "flight" && holders.length > 0
+      ? ["  To stop this shared job and fail its callers, use dlock cancel."]
+      : [],
     ...grace === undefined ? [] : [`  Redis grants no new locks for another ${formatDuration(grace)} (grace period)`]
   ].join("\n")
 }

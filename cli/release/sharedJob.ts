@@ -18,8 +18,8 @@ export const describeSharedJob = (id: string) =>
       return cached && `${quote(id)} is the cached result of a shared job. To delete it, use dlock forget.`
     }
     const by = leader.metadata === "" ? "" : ` (${showMetadata(leader.metadata)})`
-    const advice = `${quote(id)} is a running shared job, which cannot be released. To end it, stop its process${by}.`
-    const ifDead = `If that has died, the id is free in ${formatDuration(leader.remaining)}.`
+    const advice = `${quote(id)} is a running shared job${by}. To stop it and fail its callers, use dlock cancel.`
+    const ifDead = `If its process has died, the id is free in ${formatDuration(leader.remaining)}.`
     return Duration.isLessThan(leader.remaining, longLease)
       ? `${advice} ${ifDead}`
       : `${advice} ${ifDead} To free it sooner, enter this at the prompt of redis-cli -c:\nDEL ${yield* recordOf(id)}`

@@ -33,6 +33,7 @@ it("No command prints control characters from a key or from metadata, and JSON k
     ["top"],
     ["cron"],
     ["inspect", text],
+    ["cancel", text],
     ["forget", text],
     ["release", `${text}?`],
     ["run", text, "--wait", "0", "--", "true"],
