@@ -19,6 +19,13 @@ import type {
   Outcome
 } from "../port/flightStore.js"
 
+interface ServedRecord {
+  readonly outcome: Finished
+  readonly until: number
+  readonly notAfter: number
+  readonly isCancelled?: true
+}
+
 interface LeaderRecord {
   readonly token: string
   readonly since: number
@@ -54,7 +61,7 @@ export interface FlightRecord {
   /** Each follower with its inbox, the end of its liveness, and the latest time for a late copy of its join. */
   readonly followers: Map<string, { until: number; readonly inbox: string; readonly notAfter: number }>
   /** Each former follower with the outcome that it may read, until when, and its `notAfter`. */
-  readonly served: Map<string, { readonly outcome: Finished; readonly until: number; readonly notAfter: number }>
+  readonly served: Map<string, ServedRecord>
   /** Tokens that have left, and the latest time for a late copy of their join (R36, flight tombstones). */
   readonly tombstones: Map<string, number>
   /** Tokens whose finish was accepted, with the answer for a late copy of it (R33, late finishes). */
@@ -208,7 +215,8 @@ const isFresh = (cache: CacheRecord & { readonly ageMillis: number }, { acceptsF
   cache.ageMillis < cache.keepMillis && cache.ageMillis <= keepMillis && (acceptsFailure || !cache.isFailure)
 
 const readCancellation = ({ cancelled, served }: FlightRecord, { nowMillis }: FlightCall, token: string) => {
-  const missed = served.get(token) ?? cancelled
+  const own = served.get(token)
+  const missed = own?.isCancelled ? own : cancelled
   return missed && missed.until > nowMillis ? outcomeOf(missed.outcome) : undefined
 }
 
@@ -292,7 +300,7 @@ export const cancel = (flight: FlightRecord, call: FlightCall, request: CancelRe
   flight.leader = undefined
   flight.cancelled = { outcome, until }
   for (const [token, { inbox, notAfter }] of followers) {
-    flight.served.set(token, { outcome, notAfter, until })
+    flight.served.set(token, { outcome, notAfter, until, isCancelled: true })
     call.messages.push({ what: "outcome", inbox, token, outcome })
   }
   followers.clear()

@@ -95,6 +95,11 @@ export class Client {
     return this.store.refuse({ id: this.id, token })
   }
 
+  cancel(token: string, { id = this.id, retention = long }: Terms = {}) {
+    const request = { id, token, payload: "cancelled", retentionMillis: retention }
+    return Effect.flatMap(localMillis, (now) => this.store.cancel({ ...request, until: now + long }))
+  }
+
   fetch(token: string) {
     return this.store.fetch({ id: this.id, token })
   }

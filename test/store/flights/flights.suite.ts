@@ -577,6 +577,89 @@ export const suite = (name: string, make: Backend["make"], { elapse, theorem }: 
         }
       }))
 
+    theorem("R90: `cancel` gives the leader and the followers one outcome, and the next token leads", () =>
+      Effect.gen(function*() {
+        const { a, b, c } = yield* world(make)
+        leads(yield* a.join("A"))
+        follows(yield* b.join("B"))
+        assert.isTrue(yield* c.cancel("X"))
+        for (const [client, token] of [[a, "A"], [b, "B"]] as const) {
+          assert.deepStrictEqual((yield* client.events).map(outcome), ["cancelled"])
+          assert.strictEqual(outcome(yield* client.refresh(token)), "cancelled")
+        }
+        assert.isFalse(yield* c.cancel("Y"))
+        assert.strictEqual(leads(yield* c.join("C")).followers, 0)
+        assert.deepInclude(yield* a.answerToFinish("A", "x", { keep: long }), { _tag: "Outcome", payload: "cancelled" })
+        assert.strictEqual(outcome(yield* b.join("B2", { replaces: "B" })), "cancelled")
+        gone(yield* c.readCached({ failure: true }))
+        assert.strictEqual(leads(yield* c.refresh("C")).followers, 0)
+      }))
+
+    theorem("R90: `cancel` reaches a follower that has taken over, and followers without a leader", () =>
+      Effect.gen(function*() {
+        const { a, b, c } = yield* world(make)
+        for (const n of [1, 2]) {
+          leads(yield* a.join(`A${n}`))
+          follows(yield* b.join(`B${n}`))
+          yield* a.leave(`A${n}`)
+          yield* b.events
+          if (n === 1) leads(yield* b.refresh("B1"))
+          assert.isTrue(yield* c.cancel(`X${n}`))
+          assert.deepStrictEqual((yield* b.events).map(outcome), ["cancelled"])
+          assert.isEmpty(yield* a.events)
+        }
+      }))
+
+    theorem("R90: A copy of `cancel` has the same answer and spares a later run, also if it found none", () =>
+      Effect.gen(function*() {
+        const { a, b } = yield* world(make)
+        assert.isFalse(yield* b.cancel("X"))
+        leads(yield* a.join("A"))
+        assert.isFalse(yield* b.cancel("X"))
+        leads(yield* a.refresh("A"))
+        assert.isTrue(yield* b.cancel("Y"))
+        leads(yield* a.join("A2"))
+        assert.isTrue(yield* b.cancel("Y"))
+        leads(yield* a.refresh("A2"))
+      }))
+
+    theorem("R90: A token that had expired learns of a cancellation until a new one joins", () =>
+      Effect.gen(function*() {
+        const { a, b, c } = yield* world(make)
+        leads(yield* a.join("A"))
+        follows(yield* b.join("B", { ttl: short }))
+        yield* elapse(pastShort)
+        assert.isTrue(yield* c.cancel("X"))
+        gone(yield* b.refresh("B"))
+        assert.strictEqual(outcome(yield* b.join("B2", { replaces: "B" })), "cancelled")
+        leads(yield* c.join("C"))
+        follows(yield* b.join("B3", { replaces: "B" }))
+      }))
+
+    theorem("R32, R90: A join does not get the ordinary outcome of the token that it replaces", () =>
+      Effect.gen(function*() {
+        const { a, b } = yield* world(make)
+        yield* a.join("A")
+        yield* b.join("B")
+        yield* a.finish("A", "outdated")
+        leads(yield* b.join("B2", { replaces: "B" }))
+      }))
+
+    theorem("R90: `cancel` leaves the cache alone, and its outcome follows no `forget`", () =>
+      Effect.gen(function*() {
+        const { a, b, id } = yield* world(make)
+        yield* a.join("A")
+        yield* a.finish("A", "x", { keep: long })
+        assert.isFalse(yield* b.cancel("X"))
+        leads(yield* a.join("A2"))
+        assert.isTrue(yield* b.cancel("Y"))
+        assert.deepInclude(yield* b.readCached(), { _tag: "Found", payload: "x" })
+        leads(yield* b.join("B"))
+        yield* b.store.forget(id)
+        assert.isTrue(yield* b.cancel("Z"))
+        assert.deepStrictEqual((yield* b.events).map(outcome), ["cancelled"])
+      }))
+
     theorem("The end of a job is a time of the store's own clock", () =>
       Effect.gen(function*() {
         const { a, b } = yield* world(make)

@@ -40,6 +40,7 @@ const step = FastCheck.oneof(
     })
   },
   { weight: 1, arbitrary: FastCheck.record({ verb: verb("refuse"), token, refusedAt: refusedAt(40) }) },
+  { weight: 2, arbitrary: FastCheck.record({ verb: verb("cancel"), retention: millis, refusedAt: refusedAt(40) }) },
   { weight: 3, arbitrary: FastCheck.record({ verb: verb("confirm"), token, refusedAt: refusedAt(12) }) },
   { weight: 3, arbitrary: FastCheck.record({ verb: verb("leave"), token, refusedAt: refusedAt(40) }) },
   {
@@ -115,6 +116,13 @@ class Walk extends Stage {
           ...{ flight, token, notAfter, retentionMillis: one.retention, keepMillis: one.keep, payload: "payload" },
           ...{ staleMillis: one.keep, isFailure: false, endsCache: true, endedAt: this.now - one.age }
         }, one.refusedAt)
+        return
+      }
+      case "cancel": {
+        // It ends a lease early, and the leader learns that from a message or its next renewal.
+        this.leads.clear()
+        const input = { flight, token: randomUUID(), notAfter, retentionMillis: one.retention, payload: "cancelled" }
+        await this.run(Flights.cancelFlight, input, one.refusedAt)
         return
       }
       case "confirm":

@@ -92,3 +92,27 @@ it.effect("R36: A leave that was sent while the server's clock was unknown is re
     yield* Fiber.join(left)
     assert.deepStrictEqual(sent.slice(1).map(({ args }) => args), [["A", 6_001, 0]])
   }))
+
+it.effect("R90: A `cancel` that was refused for being late is sent once more, with the same time limit", () =>
+  Effect.gen(function*() {
+    const { reply, sent, store } = playStore()
+    const cancel = store.flights.cancel({ id: "id", token: "X", payload: "x", retentionMillis: 1, until: 1_000 })
+    const cancelled = yield* Effect.forkChild(Effect.flip(cancel))
+    yield* reply(0, "Late")
+    yield* reply(1, "Late")
+    assert.strictEqual((yield* Fiber.join(cancelled)).reason, "Timeout")
+    assert.lengthOf(sent, 2)
+    assert.deepStrictEqual(sent[1]?.args, sent[0]?.args)
+  }))
+
+it.effect("R36, R90: A token that gets a cancellation on a later connection leaves, because a copy of its join could lead", () =>
+  Effect.gen(function*() {
+    const { command, names, reply, state, store } = playStore()
+    const joined = yield* Effect.forkChild(store.flights.join({ ...request, replaces: "earlier" }))
+    yield* command(0)
+    state.epoch = 1
+    yield* reply(0, "Outcome", "1", "cancelled")
+    yield* Effect.forkChild(reply(1))
+    yield* Fiber.join(joined)
+    assert.deepStrictEqual(names(), ["join", "leaveFlight"])
+  }))

@@ -48,7 +48,8 @@ const step = FastCheck.oneof(
   { weight: 6, arbitrary: FastCheck.record({ verb: verb("fetch"), client, token }) },
   { weight: 6, arbitrary: FastCheck.record({ verb: verb("confirm"), client, token }) },
   { weight: 9, arbitrary: FastCheck.record({ verb: verb("readCached"), client, token, stale, failure }) },
-  { weight: 3, arbitrary: FastCheck.record({ verb: verb("forget"), client, token }) }
+  { weight: 3, arbitrary: FastCheck.record({ verb: verb("forget"), client, token }) },
+  { weight: 2, arbitrary: FastCheck.record({ verb: verb("cancel"), client, token: FastCheck.constantFrom("X", "Y") }) }
 )
 type Step = typeof step extends FastCheck.Arbitrary<infer A> ? A : never
 
@@ -111,6 +112,8 @@ const run = (client: Client, id: string, step: Step): Effect.Effect<unknown, unk
       })
     case "forget":
       return client.store.forget(id)
+    case "cancel":
+      return client.cancel(step.token, { id })
   }
 }
 
@@ -147,7 +150,11 @@ describe("flights in memory and on Redis", () => {
         FastCheck.array(step, { minLength: 5, maxLength: 50, size: "max" }),
         (steps) => {
           const id = randomUUID()
-          const walk = Effect.forEach(steps, (step) =>
+          // Only large outcomes are confirmed, so a cancellation never is.
+          const possible = steps.filter(({ verb }, i) =>
+            verb !== "confirm" || !steps.slice(0, i).some(({ verb }) => verb === "cancel")
+          )
+          const walk = Effect.forEach(possible, (step) =>
             Effect.gen(function*() {
               const answer = yield* run(left[step.client]!, id, step)
               compare(answer, yield* run(right[step.client]!, id, step), step.verb)
@@ -168,7 +175,7 @@ describe("flights in memory and on Redis", () => {
         ...["Leads", "Follows", "Outcome", "Cached", "Gone"].map((tag) => `join ${tag}`),
         ...["Leads", "Follows", "Outcome", "Stored", "Gone"].map((tag) => `refresh ${tag}`),
         ...["Outcome", "Gone"].map((tag) => `fetch ${tag}`),
-        ...["Accepted", "Forgotten", "Superseded"].map((tag) => `finish ${tag}`),
+        ...["Accepted", "Forgotten", "Superseded", "Outcome"].map((tag) => `finish ${tag}`),
         ...["Found", "Gone"].map((tag) => `readCached ${tag}`),
         ...["run Found", "run Stale", "leave Stale", "confirm Outcome"],
         ...["Outcome", "Stored", "Moved"]

@@ -195,6 +195,41 @@ describe("the keys of a flight", () => {
     }))
 })
 
+describe("a cancellation", () => {
+  it.live("R3, R90: A `cancel` that arrives after its time limit changes nothing", () =>
+    Effect.gen(function*() {
+      const { a, b, id } = yield* world
+      leads(yield* a.join("A"))
+      const request = { id, token: "X", payload: "x", retentionMillis: 1, until: (yield* localMillis) - 60_000 }
+      assert.strictEqual((yield* Effect.flip(b.store.cancel(request))).reason, "Timeout")
+      leads(yield* a.refresh("A"))
+    }))
+
+  it.live("R21, R90: All keys of a cancelled flight expire, whichever Redis had evicted", () =>
+    Effect.gen(function*() {
+      for (const evicted of [0, 1, 2]) {
+        const { a, b, client, keys, ttls } = yield* world
+        leads(yield* a.join("A"))
+        follows(yield* b.join("B"))
+        yield* Effect.promise(() => client.del(keys[evicted]!))
+        assert.isTrue(yield* b.cancel("X", { retention: 300_000 }))
+        const [state, , marks, outcomes] = yield* ttls
+        for (const ttl of [state, marks, outcomes]) assert.closeTo(ttl ?? 0, 290_000, 10_000)
+      }
+    }))
+
+  it.live("R8, R90: A full Redis lets a flight be cancelled", () =>
+    Effect.gen(function*() {
+      const { url } = yield* ownServer
+      const admin = yield* openClient(url)
+      const { a, b } = yield* worldOf(redis(url))
+      leads(yield* a.join("A"))
+      yield* Effect.promise(() => admin.config("SET", "maxmemory", "1"))
+      assert.deepStrictEqual([yield* b.cancel("X"), yield* b.cancel("Y", { id: "none" })], [true, false])
+      assert.strictEqual(outcome(yield* a.join("A2", { replaces: "A" })), "cancelled")
+    }))
+})
+
 describe("a hash of another program in place of a flight", () => {
   it.live("A hash of another program in place of a flight fails every command that uses it, and stays unchanged", () =>
     Effect.gen(function*() {
@@ -205,7 +240,8 @@ describe("a hash of another program in place of a flight", () => {
         a.finish("A", "x"),
         a.leave("A"),
         a.fetch("A"),
-        a.refuse("A")
+        a.refuse("A"),
+        a.cancel("X")
       ]
       for (const call of calls) {
         const error = yield* Effect.flip(call)

@@ -122,9 +122,10 @@ export class Join implements BatchRequest<Lua.JoinInput, JoinReply, JoinAnswer> 
       this.wasLate = true
       return sender.send(this)
     }
-    // R36 (flight tombstones): a caller with a cached outcome does not leave the flight, but a copy of this join may
-    // still arrive.
-    return answer._tag === "Cached" && epoch() !== this.firstEpoch
+    // R36 (flight tombstones): a cached outcome or a cancellation leaves no entry, but a copy of this join may still
+    // arrive.
+    const hasNoEntry = answer._tag === "Cached" || answer._tag === "Outcome" && this.request.replaces !== undefined
+    return hasNoEntry && epoch() !== this.firstEpoch
       ? Effect.as(leave(this.request), answer)
       : Effect.succeed(answer)
   }

@@ -34,10 +34,11 @@ return function(flight, token, notAfter, retentionMillis, payload)
     writeTombstone(flight, token, notAfter)
     return "Gone"
   end
-  extendExpiry(flight, till)
+  local isNew = extendExpiry(flight, till)
   call("HSET", flight.outcomes, token, payload)
   call("PEXPIREAT", flight.outcomes, text(math.max(flight.till, lastOf(flight.expiries))))
   call("HSET", flight.state, "#cancelled", nowDigits .. " " .. token)
+  if isNew then call("PEXPIREAT", flight.state, text(flight.till)) end
   if flight.leader and demoteLeader(flight) then served[#served + 1] = flight.leader end
   -- It also ends the wait of the callers that came after a `forget`.
   flight.forgottenAt = false
