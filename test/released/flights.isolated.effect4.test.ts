@@ -148,6 +148,40 @@ describe("`forget` next to processes of the previous release", () => {
     }).pipe(Effect.scoped))
 })
 
+describe("`cancel` next to processes of the previous release", () => {
+  it.live("G120: A follower of the previous release gets `Interrupted`", () =>
+    Effect.gen(function*() {
+      const { now, then } = yield* both()
+      const job = makeJob<string>()
+      const leader = yield* Effect.forkChild(Effect.flip(now.fanout("id", job.effect)))
+      yield* job.started
+      const follower = yield* Effect.forkChild(Effect.flip(then.fanout("id", job.mustNotRun)))
+      yield* untilFollowers(now, "id", 1)
+      assert.isTrue(yield* now.cancel("id"))
+      assert.strictEqual((yield* Fiber.join(leader)).reason, "Cancelled")
+      assert.strictEqual((yield* Fiber.join(follower)).reason, "Interrupted")
+      assert.strictEqual(yield* then.fanout("id", Effect.succeed("new")), "new")
+    }))
+
+  it.live("G120: A leader of the previous release runs once and caches nothing, and its followers are cancelled", () =>
+    Effect.gen(function*() {
+      const { client, now, prefix, then } = yield* both()
+      const [job, keep] = [makeJob<string>(), "1 hour"] as const
+      const leader = yield* Effect.forkChild(then.fanout("id", job.effect, { keep }))
+      yield* job.started
+      // What an earlier leader of the present release leaves behind, when one of the previous release takes over.
+      yield* Effect.promise(() => client.hset(`${prefix}:flight:{id}:state`, "#inbox", "1 nobody"))
+      const follower = yield* Effect.forkChild(Effect.flip(now.fanout("id", job.mustNotRun, { keep })))
+      yield* untilFollowers(now, "id", 1)
+      assert.isTrue(yield* now.cancel("id"))
+      assert.strictEqual((yield* Fiber.join(follower)).reason, "Cancelled")
+      const later = yield* Effect.forkChild(now.fanout("id", Effect.succeed("new"), { keep }))
+      yield* untilFollowers(now, "id", 1)
+      yield* Deferred.succeed(job.outcome, "old")
+      assert.deepStrictEqual([yield* Fiber.join(leader), yield* Fiber.join(later), job.runs()], ["old", "new", 1])
+    }))
+})
+
 describe("what a version after the previous release adds", () => {
   it.live("The previous release ignores a field of a flight's state, and each version links to the span of the other", () =>
     Effect.gen(function*() {

@@ -200,6 +200,22 @@ const results: ReadonlyArray<Sample> = [
       })
   },
   {
+    name: "R90: A cancelled job keeps its cached result, and does not affect a later call",
+    since: "4.22.0",
+    store: ({ Dlock }) =>
+      Effect.gen(function*() {
+        yield* Dlock.fanout("cancelled", Effect.succeed("cached"), { keep: long })
+        yield* Effect.forkChild(Effect.exit(Dlock.fanout("cancelled", Effect.never)))
+        yield* Effect.repeat(Dlock.cancel("cancelled"), { until: (wasRunning) => wasRunning })
+      }),
+    read: ({ Dlock }) =>
+      Effect.gen(function*() {
+        assert.strictEqual(yield* Dlock.cancel("cancelled"), false)
+        assert.strictEqual(yield* Dlock.fanout("cancelled", notCached, { keep: long }), "cached")
+        assert.strictEqual(yield* Dlock.fanout("cancelled", notCached), "not cached")
+      })
+  },
+  {
     name: "A result that is not JSON keeps its type",
     since: "4.10.0",
     store: ({ Dlock }) => Dlock.fanout("date", Effect.succeed(new Date(5)), { keep: long }),

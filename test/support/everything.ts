@@ -61,6 +61,10 @@ export const useEverything = Effect.gen(function*() {
   assert.strictEqual((yield* flight).length, 70_000)
   yield* Dlock.fanout("shared", large, { keep: "10 millis", stale: "1 minute" }).pipe(Effect.delay("20 millis"))
   yield* Dlock.forget("shared")
+  const isRunning = yield* Latch.make()
+  const hung = yield* Effect.forkChild(Effect.flip(Dlock.fanout("hung", Effect.andThen(isRunning.open, Effect.never))))
+  assert.isTrue(yield* isRunning.whenOpen(Dlock.cancel("hung")))
+  assert.strictEqual((yield* Fiber.join(hung)).reason, "Cancelled")
   const isForced = yield* Latch.make()
   const next = yield* Effect.forkChild(isForced.whenOpen(Effect.scoped(Dlock.lock("forced"))))
   yield* Effect.scoped(Effect.gen(function*() {

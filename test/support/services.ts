@@ -22,7 +22,7 @@ export interface ServiceOptions extends Dlock.Options {
   /** Finds the server through sentinels or a cluster, instead of the url. */
   readonly sentinel?: RedisLayer.SentinelOptions | undefined
   readonly cluster?: RedisLayer.ClusterOptions | undefined
-  /** The urls of a quorum, in addition to `url`. */
+  /** The urls of all members of a quorum. */
   readonly quorum?: ReadonlyArray<string> | undefined
   /** Connects to the cluster or the sentinels with the caller's own client, instead of the library's connections. */
   readonly isLent?: boolean | undefined

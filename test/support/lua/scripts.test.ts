@@ -22,7 +22,7 @@ const [clock, ears, log] = ["test:clock", "test:ears", "test:log"]
 const scripts = [
   ...[Lua.acquire, Lua.refresh, Lua.leave, Lua.lower, Lua.raiseFence, Lua.revoke, Lua.inspect],
   ...[Lua.join, Lua.refreshFlights, Lua.finish, Lua.refuse, Lua.leaveFlight, Lua.fetch, Lua.forget],
-  ...[Lua.readCached, Lua.recheck, Lua.confirm]
+  ...[Lua.readCached, Lua.recheck, Lua.confirm, Lua.cancelFlight]
 ] as ReadonlyArray<Script<any, unknown>>
 
 const lockKeys = (n: number): Lua.LockKeys => {
@@ -233,6 +233,12 @@ const step = FastCheck.oneof(
     Lua.confirm,
     FastCheck.array(FastCheck.record({ flight: one.map(flightKeys), token }), { minLength: 1, maxLength: 4 })
       .map((items) => () => ({ items }))
+  ),
+  script(
+    2,
+    Lua.cancelFlight,
+    FastCheck.record({ flight: one.map(flightKeys), token: FastCheck.constantFrom("X", "Y"), retentionMillis: millis, ahead })
+      .map((given) => (now: number) => ({ ...given, notAfter: now + given.ahead, payload: "cancelled" }))
   ),
   script(1, Lua.forget, one.map((n) => () => ({ flight: flightKeys(n) }))),
   {
