@@ -1,6 +1,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import type { FlightAction } from "../../../src/internal/flight/flightMachine.js"
 import { wakeAt } from "../../../src/internal/flight/flightMachine.js"
+import { isCancelled } from "../../../src/internal/flight/payload.js"
 import * as FastCheck from "../../support/fastCheck.js"
 import type { FlightWalk } from "./flightWalks.js"
 import { follow, states, walk } from "./flightWalks.js"
@@ -65,6 +66,15 @@ describe("the flight machine on random walks", () => {
       }
     }
   )
+
+  always("R90: A flight that has abandoned its job starts no other, and delivers only the cancellation", (walk) => {
+    const actions = actionsOf(walk)
+    const at = actions.findIndex(({ _tag }) => _tag === "AbandonJob")
+    for (const action of at < 0 ? [] : actions.slice(at)) {
+      assert.notInclude(["StartJob", "Join", "Rejoin", "Finish", "DeliverEarly"], action._tag)
+      if (action._tag === "Deliver") assert.isTrue(isCancelled(action.outcome.payload))
+    }
+  })
 
   always("A flight reports its end to its callers once, as its last action", ({ moves }) => {
     const isEnd = ({ _tag }: FlightAction) => _tag === "Deliver" || _tag === "Rejoin" || _tag === "Fail"

@@ -8,6 +8,7 @@ import type {
   FlightState,
   FlightTerms
 } from "../../../src/internal/flight/flightMachine.js"
+import { cancelled } from "../../../src/internal/flight/payload.js"
 import * as Errors from "../../../src/internal/port/errors.js"
 import type { FlightAnswer, JoinAnswer, Outcome, Stored } from "../../../src/internal/port/flightStore.js"
 
@@ -24,6 +25,8 @@ export const states: ReadonlyArray<FlightState["_tag"]> = [
 
 const terms: FlightTerms = { ttlMillis: 3_000, keepMillis: 0, commandTimeoutMillis: 1_000 }
 
+const cancellation: Outcome = { _tag: "Outcome", payload: cancelled, finishedAt: 0 }
+
 const remainingMillis = FastCheck.constantFrom(1, terms.ttlMillis)
 const answer: FastCheck.Arbitrary<JoinAnswer | FlightAnswer> = FastCheck.oneof(
   FastCheck.tuple(remainingMillis, FastCheck.constantFrom(0, 1)).map(([remainingMillis, followers]) => (
@@ -36,6 +39,7 @@ const answer: FastCheck.Arbitrary<JoinAnswer | FlightAnswer> = FastCheck.oneof(
     { _tag: "Stored", finishedAt: 0 },
     { _tag: "Gone" },
     { _tag: "Outcome", payload: "", finishedAt: 0 },
+    cancellation,
     { _tag: "Cached", run: "r", payload: "" },
     { _tag: "Failed", error: Errors.queueEntryExpired(9_000) }
   )
@@ -72,6 +76,7 @@ const happening: FastCheck.Arbitrary<Happening> = FastCheck.record({
       weight: 1,
       arbitrary: FastCheck.constantFrom<Outcome | Stored>(
         { _tag: "Outcome", payload: "", finishedAt: 0 },
+        cancellation,
         { _tag: "Stored", finishedAt: 0 }
       ).map((end) => (_now: number, token: string): FlightInput => ({ _tag: "Notified", token, end }))
     },
@@ -89,6 +94,7 @@ const happening: FastCheck.Arbitrary<Happening> = FastCheck.record({
         { _tag: "Finished", answer: { _tag: "Accepted" } },
         { _tag: "Finished", answer: { _tag: "Forgotten", forgottenAt: 0 } },
         { _tag: "Finished", answer: { _tag: "Superseded" } },
+        { _tag: "Finished", answer: cancellation },
         { _tag: "FinishFailed", error: Errors.queueEntryExpired(9_000), isFinal: false, isAwaited: false },
         { _tag: "FinishFailed", error: Errors.queueEntryExpired(9_000), isFinal: false, isAwaited: true },
         { _tag: "FinishFailed", error: Errors.queueEntryExpired(9_000), isFinal: true, isAwaited: true },
