@@ -54,7 +54,7 @@ export type Asked =
   | { readonly verb: "finish"; readonly request: FinishRequest; readonly notAfter: number }
   | { readonly verb: "refuse"; readonly part: Part }
   | { readonly verb: "leaveFlight"; readonly part: Part; readonly buriedUntil: number }
-  | { readonly verb: "fetch"; readonly part: Part }
+  | { readonly verb: "fetch" | "cancel"; readonly part: Part }
   | { readonly verb: "confirm"; readonly items: ReadonlyArray<Part> }
   | { readonly verb: "readCached" | "inspectFlight"; readonly id: string }
   | { readonly verb: "forget"; readonly id: string }
@@ -223,6 +223,7 @@ const parsers = {
     buriedUntil: Number(args[1])
   }),
   fetch: (keys, args) => ({ verb: "fetch", part: partOf(keys, args) }),
+  cancelFlight: (keys, args) => ({ verb: "cancel", part: partOf(keys, args) }),
   confirmOutcomes: (keys, [items]) => ({
     verb: "confirm",
     items: listOf(items).map(([token], i) => ({ id: parseKey(keys[4 * i]!).key, token: String(token) }))

@@ -252,7 +252,8 @@ export class Server {
       return refusal("OOM command not allowed when used memory > 'maxmemory'.")
     }
     const run = () => {
-      const reply = this.world.flights.retention.onCommand(this, asked, play)
+      const { cancels, retention } = this.world.flights
+      const reply = retention.onCommand(this, asked, () => cancels.onCommand(this, asked, play))
       if (mayGrant.has(asked.verb)) this.grace.check(process, command)
       return reply
     }

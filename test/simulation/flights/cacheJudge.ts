@@ -39,14 +39,14 @@ export class CacheJudge {
     this.roundTrips.set(process, [...this.roundTrips.get(process) ?? [], { millis, at: now, server: server.run }])
   }
 
-  /** The best round trip before the end of the job bounds the error, unless the server has restarted since. */
-  private clockErrorOf({ process, producedAt }: Run): number {
+  /** The best round trip before that time bounds the error, unless the server has restarted since. */
+  clockErrorAt(process: Process, time: number): number {
     const { members, now, server } = this.world
     const errors = (this.roundTrips.get(process) ?? [])
-      .filter((trip) => trip.server === server.run && trip.at <= producedAt)
+      .filter((trip) => trip.server === server.run && trip.at <= time)
       .map(({ at, millis }) => millis + drift * (now - at + millis))
     if (errors.length > 0) return Math.min(...errors)
-    return members.find((member) => member.process === process)!.commandTimeoutMillis + drift * (now - producedAt)
+    return members.find((member) => member.process === process)!.commandTimeoutMillis + drift * (now - time)
   }
 
   onServed(process: Process, run: number): void {
@@ -55,7 +55,7 @@ export class CacheJudge {
 
   /** The store has accepted the outcome of the run. */
   onStored(run: Run, hadCache: boolean): void {
-    this.clockErrors.set(run, this.clockErrorOf(run))
+    this.clockErrors.set(run, this.clockErrorAt(run.process, run.producedAt))
     if (run.isFailure || !run.hasKeep) return
     this.successes.set(run.id, [...this.successes.get(run.id) ?? [], this.world.now])
     if (hadCache && run.cachedMillis === 0) this.world.count("cached outcomes ended by a success that is not cached")
@@ -74,6 +74,11 @@ export class CacheJudge {
     if (run.isFailure || (this.servedAt.get(`${asker.process.name} ${run.name}`) ?? -Infinity) < asker.arrivedAt) {
       world.violate("R58: a caller is asked only about a cached success", what)
     }
+  }
+
+  /** When the caller last asked for an outcome. After a rejection it asks anew (R58, rejections). */
+  askedLastAt(asker: Asker): number {
+    return this.verdicts.get(asker)?.findLast(({ isAccepted }) => !isAccepted)?.at ?? asker.arrivedAt
   }
 
   onTold(asker: Asker, run: Run): void {

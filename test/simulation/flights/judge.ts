@@ -5,6 +5,7 @@
 import type { BackendError } from "../../../src/DlockError.js"
 import type { Flight } from "../../../src/internal/flight/flight.js"
 import type { LeaderLease, Leading, Stopping } from "../../../src/internal/flight/flightMachine.js"
+import { isCancelled } from "../../../src/internal/flight/payload.js"
 import type {
   CacheAnswer,
   FinishAnswer,
@@ -21,6 +22,7 @@ import type { Host } from "../host.js"
 import type { Process } from "../process.js"
 import type { World } from "../world.js"
 import { CacheJudge } from "./cacheJudge.js"
+import { CancelJudge } from "./cancelJudge.js"
 import { ForgetJudge } from "./forgetJudge.js"
 import type { Limits, Work } from "./limitJudge.js"
 import { hasReached, isOverdue, LimitJudge } from "./limitJudge.js"
@@ -32,10 +34,13 @@ const noSharedClosing = "R78: no outcome that reaches another process or the cac
 
 /** One participation in a flight, as leader or follower. */
 interface Token {
+  readonly name: string
   readonly id: string
   readonly process: Process
   /** The token existed during a data loss, a clock step or a suspend of its process. Its flight can overlap another. */
   tainted: boolean
+  /** A cancellation has ended its lease, or has reached its process. */
+  isCancelled: boolean
   run: Run | undefined
   followed: boolean
   ledAt: number
@@ -87,6 +92,8 @@ export interface Run {
   stemsFromClosing?: boolean
   /** Whether its process has learned from the store that the outcome was accepted. */
   isConfirmed: boolean
+  /** Whether its finish has had any answer. */
+  isAnswered?: boolean
   /** When the job ended, or the push was completed. The flight of a push can be open for longer, until `endedAt`. */
   producedAt: number
   endedAt: number | undefined
@@ -109,6 +116,10 @@ export interface Asker extends Asking {
   readonly id: string
   readonly process: Process
   readonly arrivedAt: number
+  /** The same time, by the clock of its process. */
+  readonly askedAt: number
+  /** The job of a `fanout`. */
+  job?: object
 }
 
 /** The number of the run that produced a payload. */
@@ -142,7 +153,7 @@ export class FlightJudge {
   readonly tokens = new Map<string, Token>()
   readonly runs: Array<Run> = []
   readonly running = new Set<Run>()
-  /** Jobs that have not ended, but that their flight has let go after `maxRun`. They can overlap others. */
+  /** Jobs that have not ended, but that their flight has let go after `maxRun` or `cancel`. They can overlap others. */
   readonly abandoned = new Set<Run>()
   readonly askers = new Set<Asker>()
   /** The token that last became the leader, by process name and flight id. */
@@ -156,6 +167,7 @@ export class FlightJudge {
   private leaseMillisMax: number
 
   readonly forgets: ForgetJudge
+  readonly cancels: CancelJudge
   readonly cache: CacheJudge
   readonly limits: LimitJudge
   readonly privates: PrivateJudge
@@ -164,6 +176,7 @@ export class FlightJudge {
 
   constructor(readonly world: World) {
     this.forgets = new ForgetJudge(world)
+    this.cancels = new CancelJudge(world)
     this.cache = new CacheJudge(world)
     this.limits = new LimitJudge(world)
     this.privates = new PrivateJudge(world)
@@ -189,6 +202,7 @@ export class FlightJudge {
 
   /** Only the `state` key records the leader, so only its eviction taints tokens. */
   onEvicted(id: string, part: string): void {
+    this.cancels.onLost(id)
     if (part !== "followers") this.retention.onLost(id)
     if (part !== "state") return
     for (const token of this.tokens.values()) if (token.id === id) token.tainted = true
@@ -204,8 +218,10 @@ export class FlightJudge {
       this.leaseMillisMax = Math.max(this.leaseMillisMax, ttlMillis)
     }
     this.tokens.set(token, {
+      name: token,
       id,
       process,
+      isCancelled: false,
       tainted: this.world.isAstray(process),
       run: undefined,
       followed: false,
@@ -296,7 +312,14 @@ export class FlightJudge {
   onFinished(token: string, answer: FinishAnswer): void {
     this.onLeft(token)
     const run = this.tokens.get(token)?.run
-    if (run && answer._tag !== "Superseded") run.isConfirmed = true
+    if (run === undefined) return
+    run.isAnswered = true
+    if (answer._tag === "Accepted" || answer._tag === "Forgotten") run.isConfirmed = true
+  }
+
+  onCancelled(token: string): void {
+    const known = this.tokens.get(token)
+    if (known) known.isCancelled = true
   }
 
   /** Wraps the `onSend` of a join. The engine relies on it to skip the leave of a token that was never sent. */
@@ -330,7 +353,9 @@ export class FlightJudge {
     }
     if (!Array.isArray(reply)) return reply
     if (reply[1] === "Forgotten") this.world.count("runs forgotten")
-    if (reply[1] === "Superseded") {
+    if (reply[1] === "Outcome") {
+      this.world.count("outcomes that came after a cancel")
+    } else if (reply[1] === "Superseded") {
       this.world.count("outcomes that came too late")
     } else if (!before) {
       const run = this.tokens.get(token)?.run
@@ -358,6 +383,7 @@ export class FlightJudge {
   ): void {
     const known = this.tokens.get(token)
     if (known === undefined) return this.world.violate("R30: a token is known before it is answered", token)
+    if ("remainingMillis" in answer) this.cancels.onRunning(process, token, sentAt)
     switch (answer._tag) {
       case "Leads":
         if (known.ledAt === Infinity) this.world.count(known.followed ? "flights taken over" : "flights led")
@@ -403,6 +429,7 @@ export class FlightJudge {
 
   onOutcome(token: string, payload: string, how: string): void {
     this.world.count(`outcomes ${how}`)
+    if (isCancelled(payload)) return this.onCancelled(token)
     this.retention.onReceived(token)
     const known = this.tokens.get(token)
     if (known && isInterrupted(payload)) this.limits.onInterruptedHeard(known.process, known.id)
@@ -454,7 +481,8 @@ export class FlightJudge {
       } else if (other.process === process) {
         this.world.violate("R31: a process awaits its job's end", both)
       } else if (
-        !alone && !other.token?.tainted && !token?.tainted && other.process.now() < (other.token?.deadline ?? 0)
+        !alone && !other.token?.tainted && !token?.tainted && !other.token?.isCancelled && !token?.isCancelled &&
+        other.process.now() < (other.token?.deadline ?? 0)
       ) {
         this.world.violate("jobs of one id do not overlap", both)
       } else {
@@ -472,7 +500,7 @@ export class FlightJudge {
 
   private noteAbandoned(): void {
     for (const run of this.running) {
-      if (!isOverdue(run.work) || run.work.state() !== undefined) continue
+      if (!(isOverdue(run.work) || run.token?.isCancelled) || run.work.state() !== undefined) continue
       this.running.delete(run)
       this.abandoned.add(run)
     }
@@ -515,7 +543,7 @@ export class FlightJudge {
   }
 
   onAsk(process: Process, id: string, asking: Asking): Asker {
-    const asker: Asker = { ...asking, id, process, arrivedAt: this.world.now }
+    const asker: Asker = { ...asking, id, process, arrivedAt: this.world.now, askedAt: process.now() }
     this.askers.add(asker)
     return asker
   }
@@ -542,6 +570,7 @@ export class FlightJudge {
     // Lost data can include a `forget`, and the time of one proves nothing after a clock has stood still or was
     // stepped.
     if (this.isSteppedAt > world.now && !this.suspended.has(asker.process.host)) this.forgets.onTold(asker, run)
+    if (!run.isFailure) this.cancels.onSuccess(asker, run)
     this.privates.onTold(asker, run, error)
     this.cache.onTold(asker, run)
     const keepMillis = run.isFailure && !asker.acceptsFailure ? 0 : Math.min(asker.keepMillis, run.cachedMillis)
@@ -564,7 +593,7 @@ export class FlightJudge {
   }
 
   /** Whether these processes can relate their own time to the server's. */
-  private hasSoundClocks(...processes: ReadonlyArray<Process>): boolean {
+  hasSoundClocks(...processes: ReadonlyArray<Process>): boolean {
     return this.isSteppedAt > this.world.now && !processes.some(({ host }) => this.suspended.has(host))
   }
 
@@ -598,7 +627,7 @@ export class FlightJudge {
     if (known === undefined) return
     known.deadline = Math.max(known.deadline, deadline.at)
     const now = process.now()
-    if (deadline.at <= now || known.tainted) return
+    if (deadline.at <= now || known.tainted || known.isCancelled) return
     const endsAt = this.world.now + (deadline.at - now) / process.rate
     const leader = server.backend.flight(id)?.leader
     if (leader?.token !== token || leader.ends < endsAt + server.offsetMillis) {

@@ -20,6 +20,8 @@ export interface FlightProfile {
   readonly stales: number
   /** The probability that a caller calls `forget` instead of `fanout`. */
   readonly forgets: number
+  /** The probability that it calls `cancel` instead, if its version has that. */
+  readonly cancels: number
   /** Jobs also run when the server is unavailable. */
   readonly runsAlone: boolean
   /** The probabilities that a caller sets `maxRun`, and `accept`. */
@@ -64,6 +66,7 @@ export const profileOf = (random: Random): FlightProfile => ({
   accepts: random.pick([0, 0.7, 1]),
   rejectsAll: random.pick([0.5, 0.9]),
   lateFinishes: random.pick([0, 0.1, 0.4]),
+  cancels: 0,
   localErrors: 0,
   nests: 0,
   blocks: 0,

@@ -10,8 +10,10 @@ import type * as Dlock from "../../../src/Dlock.js"
 import type { Flight } from "../../../src/internal/flight/flight.js"
 import type { Flights } from "../../../src/internal/flight/flightEngine.js"
 import type { FlightStore } from "../../../src/internal/port/flightStore.js"
+import { present } from "../library.js"
 import type { Member, World } from "../world.js"
 import { withBlock } from "./blocks.js"
+import { isCancellation } from "./cancelJudge.js"
 import type { Asker, Run } from "./judge.js"
 import type { Limits, Refresh } from "./limitJudge.js"
 import type { FlightProfile } from "./profile.js"
@@ -33,7 +35,7 @@ export class FlightCaller {
     readonly world: World,
     readonly member: Member,
     readonly flights: Flights,
-    readonly service: Pick<Dlock.Service, "fanout" | "push"> & Pick<FlightStore, "forget">,
+    readonly service: Pick<Dlock.Service, "fanout" | "push" | "cancel"> & Pick<FlightStore, "forget">,
     readonly profile: FlightProfile,
     readonly commandTimeoutMillis: number
   ) {}
@@ -53,8 +55,10 @@ export class FlightCaller {
   get once(): Effect.Effect<void> {
     const { profile, member: { process }, world } = this
     const { random } = world
-    if (random.chance(profile.forgets)) {
-      return this.forget(random.chance(0.2) ? pushId : `f${random.index(profile.ids)}`)
+    const anyId = () => random.chance(0.2) ? pushId : `f${random.index(profile.ids)}`
+    if (random.chance(profile.forgets)) return this.forget(anyId())
+    if (process.library === present && this.does(profile.cancels)) {
+      return Effect.catch(Effect.asVoid(this.service.cancel(anyId())), () => Effect.sync(() => world.count("cancels that failed")))
     }
     if (random.chance(0.15)) return push(world, process, this.service, profile, this.ageSlackMillis)
     return Effect.asVoid(Effect.exit(this.call(random.index(profile.ids))))
@@ -96,6 +100,7 @@ export class FlightCaller {
     }
     const cachedMillis = (isFailure: boolean) => declines ? 0 : isFailure ? acceptsFailure ? keep : 0 : keep + stale
     const job = this.job(asker, number, ttl, keep > 0, cachedMillis, () => ({ maxRunMillis, refresh }))
+    asker.job = job
     const asked = this.service.fanout(id, job, {
       ...{ ttl, stale, linger, onBackendError: runsAlone ? "run" : "fail" },
       ...limit,
@@ -172,6 +177,7 @@ export class FlightCaller {
     if (/run \d+/.test(text)) return text
     world.log(process.name, () => `is told ${error?._tag} ${error?.reason}`)
     world.count(`${error?._tag} of fanouts`)
+    if (isCancellation(error)) return void world.flights.cancels.onToldCancelled(asker, error.reason)
     const isInterrupted = error?._tag === "FanoutError" && error.reason === "Interrupted"
     if (isInterrupted) world.flights.limits.onToldInterrupted(asker)
     const isUnencoded = error?._tag === "FanoutError" && error.reason === "Encode"
@@ -184,7 +190,7 @@ export class FlightCaller {
   }
 
   private job(
-    { id, localErrors }: Asker,
+    asker: Asker,
     number: number,
     ttl: number,
     hasKeep: boolean,
@@ -193,6 +199,7 @@ export class FlightCaller {
   ): Effect.Effect<Said, Said> {
     const { profile, world } = this
     const { random } = world
+    const { id, localErrors } = asker
     const length = random.pick(["instant", "short", "short", "long", profile.endless ? "endless" : "short"])
     const often = profile.localErrors > 0 ? "failure" : "success"
     const way = random.pick(["success", "success", often, often, "failure", "defect"])
@@ -223,6 +230,7 @@ export class FlightCaller {
       const isAlone = privateFlight !== undefined || this.flights.open.get(id)?.state._tag === "Alone"
       const run = world.flights.onBegin(this.member.process, id, isAlone, limits(), privateFlight)
       run.hasKeep = hasKeep
+      world.flights.cancels.onBegin(asker, run)
       const endBy = (way: string): Effect.Effect<Said, Said> => {
         run.isFailure = way === "failure" || way === "defect"
         const staysHere = run.isPrivate || (localErrors && run.isFailure)

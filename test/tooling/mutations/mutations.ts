@@ -38,6 +38,16 @@ export const mutations: ReadonlyArray<Mutation> = [
       "if false then return acceptance"
     ]
   ]),
+  ...inFile("flights/join.lua", [
+    ["a process that has missed a cancel runs the job again", "R90", "if cancelledAt then return", "if false then return"]
+  ]),
+  {
+    name: "the callers of a leader get the result of a job that was cancelled first",
+    rule: "R90",
+    file: "src/internal/flight/flightMachine.ts",
+    find: "return deliver(followed(answer, -Infinity))",
+    replace: "return deliver(outcome)"
+  },
   ...inFile("flights/readCached.lua", [
     ["every call repeats a failed refresh", "R56", "or 0) > now then", "or 0) < 0 then"]
   ]),
