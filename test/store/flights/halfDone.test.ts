@@ -122,7 +122,7 @@ class Walk extends Stage {
         // It ends a lease early, and the leader learns that from a message or its next renewal.
         this.leads.clear()
         const input = { flight, token: randomUUID(), notAfter, retentionMillis: one.retention, payload: "cancelled" }
-        await this.run(Flights.cancelFlight, input, one.refusedAt)
+        await this.run(Flights.cancelFlight, { ...input, inbox: "inbox" }, one.refusedAt)
         return
       }
       case "confirm":

@@ -238,7 +238,7 @@ const step = FastCheck.oneof(
     2,
     Lua.cancelFlight,
     FastCheck.record({ flight: one.map(flightKeys), token: FastCheck.constantFrom("X", "Y"), retentionMillis: millis, ahead })
-      .map((given) => (now: number) => ({ ...given, notAfter: now + given.ahead, payload: "cancelled" }))
+      .map((given) => (now: number) => ({ ...given, notAfter: now + given.ahead, payload: "cancelled", inbox: "ear" }))
   ),
   script(1, Lua.forget, one.map((n) => () => ({ flight: flightKeys(n) }))),
   {

@@ -7,6 +7,7 @@ import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
 import { Dlock } from "../../../src/index.js"
 import { makeJob } from "../../api/fanout/sharing.suite.js"
+import { flightKeysOf } from "../../store/backends.js"
 import { clientOf, is, proxyTo, redis, serve, test, workerOf } from "../../support/faults.js"
 import { longLimit } from "../../support/longLimit.js"
 import { longTtl } from "../../support/longTtl.js"
@@ -98,6 +99,45 @@ describe("cancel", () => {
       yield* until(inspect(b), ({ leader }) => leader !== undefined)
       assert.isTrue(yield* b.cancel("id"))
       assert.strictEqual((yield* Fiber.join(caller)).reason, "Cancelled")
+    }))
+
+  for (const [millis, end] of [[5_000, "restarted"], [500, "Cancelled"]] as const) {
+    test(`G120: If Redis loses a call, and brings back a cancellation from ${millis} ms before it, the call is ${end}`, () =>
+      Effect.gen(function*() {
+        const server = yield* redis
+        const [{ dlock: a }, { dlock: b }] = yield* Effect.all([serve(server.url, patient), serve(server.url, patient)])
+        const [admin, areCancelled] = [yield* clientOf(server.url), yield* share(a, b)]
+        yield* b.cancel("id")
+        const [state] = flightKeysOf("id", "dlock")
+        const [snapshot, mark] = yield* Effect.promise(() => Promise.all([admin.dumpBuffer(state), admin.hget(state, "#cancelled")]))
+        yield* areCancelled
+        const [job, runs] = [makeJob<string>(), [Effect.never, Effect.succeed("restarted")]]
+        const call = a.fanout("id", Effect.suspend(() => Effect.race(job.effect, runs.shift()!)), { ttl: longTtl })
+        const later = yield* Effect.forkChild(Effect.catchTag(call, "FanoutError", ({ reason }) => Effect.succeed(reason)))
+        const calledAt = Date.now()
+        yield* job.started
+        yield* Effect.promise(async () => {
+          await admin.restore(state, 60_000, snapshot, "REPLACE")
+          await admin.hset(state, "#cancelled", mark!.replace(/^\d+/, String(calledAt - millis)))
+          await server.restart({ keepData: true })
+        })
+        assert.strictEqual(yield* Fiber.join(later), end)
+      }))
+  }
+
+  test("R90: A long prefix leaves the hash of a flight compact, and its leader can be cancelled", () =>
+    Effect.gen(function*() {
+      const { url } = yield* redis
+      const [prefix, admin] = ["a-rather-long-prefix-of-an-application", yield* clientOf(url)]
+      const start = serve(url, { ...patient, prefix, metadata: "host" })
+      const [{ dlock: a }, { dlock: b }] = yield* Effect.all([start, start])
+      const job = makeJob<string>()
+      const caller = yield* Effect.forkChild(Effect.flip(a.fanout("id", job.effect, { ttl: longTtl })))
+      yield* job.started
+      assert.notStrictEqual(yield* Effect.promise(() => admin.object("ENCODING", `${prefix}:flight:{id}:state`)), "hashtable")
+      yield* until(() => Effect.runPromise(a.health), ({ isSubscribed }) => isSubscribed)
+      yield* b.cancel("id")
+      assert.strictEqual((yield* Effect.timeout(Fiber.join(caller), "5 seconds")).reason, "Cancelled")
     }))
 
   test("G120: A leader that was frozen beyond its lease does not run a cancelled job again", () =>

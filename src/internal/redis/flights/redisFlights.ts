@@ -14,7 +14,7 @@ export interface Options extends Omit<Context, "keysOf" | "leave"> {
 }
 
 export const make = (options: Options): FlightStore => {
-  const { commandTimeoutMillis, metadata, prefix, sender, server, subscriber } = options
+  const { commandTimeoutMillis, inbox, metadata, prefix, sender, server, subscriber } = options
 
   /** All keys of one flight have its hash tag (see internal/port/key.ts). Lua never builds them. */
   const keysOf = (id: string): Lua.FlightKeys => {
@@ -90,7 +90,7 @@ export const make = (options: Options): FlightStore => {
     sender.send({
       script: Lua.cancelFlight,
       needsServerTime: true,
-      input: () => ({ ...request, flight: keysOf(request.id), notAfter: server.millisAt(request.until) }),
+      input: () => ({ ...request, inbox, flight: keysOf(request.id), notAfter: server.millisAt(request.until) }),
       read: ({ _tag }) => {
         if (_tag !== "Late") return Effect.succeed(_tag === "Accepted")
         // R3 (late requests): the reply has corrected what this process knows of the server's clock.

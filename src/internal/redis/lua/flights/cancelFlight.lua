@@ -1,7 +1,7 @@
 -- Makes the leader a follower, and returns whether it has. A leader of 4.21 or earlier would then run the job again, so
 -- it keeps its lease, and its run is only forgotten.
-function demoteLeader(flight)
-  local inbox = inboxOfLeader(flight)
+function demoteLeader(flight, ownInbox)
+  local inbox = inboxOfLeader(flight, ownInbox)
   if not inbox then
     if not flight.forgottenAt then call("HSET", flight.state, "#unkept", flight.leader, "#unkeptAt", nowDigits) end
     return false
@@ -18,8 +18,9 @@ end
 ---@param notAfter integer from then on, its caller has given up, and may have begun another run (R3, late requests)
 ---@param retentionMillis integer
 ---@param payload payload
+---@param inbox string of the sender
 ---@return Accepted | Gone | Late
-return function(flight, token, notAfter, retentionMillis, payload)
+return function(flight, token, notAfter, retentionMillis, payload, inbox)
   if openFlight(flight, token) then return call("HGET", flight.outcomes, token) and "Accepted" or "Gone" end
   if now >= notAfter then return "Late" end
   -- R8 (failure isolation): the script reads each key, and then deletes nothing, so that a full Redis accepts writes.
@@ -39,7 +40,7 @@ return function(flight, token, notAfter, retentionMillis, payload)
   call("PEXPIREAT", flight.outcomes, text(math.max(flight.till, lastOf(flight.expiries))))
   call("HSET", flight.state, "#cancelled", nowDigits .. " " .. token)
   if isNew then call("PEXPIREAT", flight.state, text(flight.till)) end
-  if flight.leader and demoteLeader(flight) then served[#served + 1] = flight.leader end
+  if flight.leader and demoteLeader(flight, inbox) then served[#served + 1] = flight.leader end
   -- It also ends the wait of the callers that came after a `forget`.
   flight.forgottenAt = false
   local expiries, entries = {}, {}

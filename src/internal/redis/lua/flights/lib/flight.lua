@@ -16,7 +16,7 @@
 
 --- The four keys of a flight, in one slot. Lua never builds these names.
 --- Beside an entry for each token, `state` has the fields #leader, #ends and #ttl of the leader's lease, #about (the
---- leader's token and metadata), #inbox (its start and inbox), #unkept and #unkeptAt (a run that was forgotten, and
+--- leader's token and metadata), #inbox (its start and inbox id), #unkept and #unkeptAt (a run that was forgotten, and
 --- when), #cancelled (the latest cancellation, as the rest of an entry o), and those of cache.lua.
 ---@class FlightKeys
 ---@field state key hash
@@ -174,16 +174,20 @@ end
 -- means that there is no state yet.
 function leadFlight(flight, isNew, token, notAfter, ttlMillis, metadata, inbox)
   local ends, ttl = text(now + ttlMillis), text(ttlMillis)
+  -- With the prefix, the value could exceed 64 bytes, and Redis would give up the compact encoding of the hash.
+  local inboxId = string.match(inbox, "^.*:(.*)$") or inbox
   call("HSET", flight.state, "#leader", token, "#ends", ends, "#ttl", ttl, "#about", token .. " " .. metadata,
-    token, "l " .. notAfter .. " " .. nowDigits, "#inbox", nowDigits .. " " .. inbox)
+    token, "l " .. notAfter .. " " .. nowDigits, "#inbox", nowDigits .. " " .. inboxId)
   if isNew then call("PEXPIREAT", flight.state, text(now + 2 * ttlMillis)) end
   return "Leads", ttlMillis, isNew and 0 or countFollowers(flight), 0
 end
 
--- Nothing if the leader is 4.21 or earlier, which also leaves the field of the leader before it.
-function inboxOfLeader(flight)
+-- Takes the prefix from another inbox. Returns nothing if the leader is 4.21 or earlier, which also leaves the field of
+-- the leader before it.
+function inboxOfLeader(flight, other)
   local _, _, since = readEntry(flight, flight.leader)
-  return since and string.match(call("HGET", flight.state, "#inbox") or "", "^" .. since .. " (.*)$")
+  local id = since and string.match(call("HGET", flight.state, "#inbox") or "", "^" .. since .. " (.*)$")
+  return id and (string.match(other, "^.*:") or "") .. id
 end
 
 function livingFollowers(flight) return call("ZRANGEBYSCORE", flight.followers, "(" .. nowDigits, "+inf") end
