@@ -34,6 +34,7 @@ export const wrapStore = (
       fetch: (part) => wrap(flights.fetch(part)),
       confirm: (items) => wrap(flights.confirm(items)),
       readCached: (request) => wrap(flights.readCached(request)),
+      relay: (request) => wrap(flights.relay(request)),
       forget: (id) => wrap(flights.forget(id)),
       cancel: (id) => wrap(flights.cancel(id)),
       inspect: (id) => wrap(flights.inspect(id))

@@ -44,6 +44,10 @@ export const mayFollow = (caller: Caller, state: FlightState): boolean => {
   }
 }
 
+/** Whether the caller may see the parts of the job that runs now, which it may not if that was forgotten before. */
+export const mayView = (caller: Caller, state: FlightState): boolean =>
+  state._tag === "Leading" ? isAdmitted(caller, state.run.admittedCalls) : mayFollow(caller, state)
+
 /**
  * What the caller takes from the cache. After a second rejection it takes nothing, so that it cannot be kept rejecting
  * one outcome after the other (R58, rejections).

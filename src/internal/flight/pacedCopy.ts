@@ -33,6 +33,12 @@ const isClockFake = Effect.map(
   (now) => hasFakeTimers() || Math.abs(now - Date.now()) > 1_000
 )
 
+/** Gives the event loop a turn. */
+export const nextTurn: Effect.Effect<void> = Effect.flatMap(
+  isClockFake,
+  (isFake) => isFake ? Effect.void : Effect.promise(() => new Promise<void>((resolve) => afterTurn(resolve)))
+)
+
 /** The first caller of a result never waits, and its copy tells the size. */
 export const pacedCopyOf = <A>(result: A): Effect.Effect<A> => {
   if (!isNested(result)) return Effect.succeed(result)

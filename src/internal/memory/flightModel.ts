@@ -16,7 +16,9 @@ import type {
   JoinAnswer,
   JoinRequest,
   LeaveRequest,
-  Outcome
+  Outcome,
+  Relayed,
+  RelayRequest
 } from "../port/flightStore.js"
 
 interface ServedRecord {
@@ -72,10 +74,11 @@ export interface FlightRecord {
 }
 
 export interface MemoryFlightMessage {
-  readonly what: "outcome" | "stored" | "moved"
+  readonly what: "outcome" | "stored" | "moved" | "relayed"
   readonly inbox: string
   readonly token: string
   readonly outcome: Finished | undefined
+  readonly relayed?: { readonly sender: string; readonly body: string }
 }
 
 /** One command: its time, the latest time for a late copy of it, and the messages that it sends. */
@@ -305,6 +308,17 @@ export const cancel = (flight: FlightRecord, call: FlightCall, request: CancelRe
   }
   followers.clear()
   return true
+}
+
+export const relay = ({ followers, leader }: FlightRecord, call: FlightCall, request: RelayRequest): Relayed => {
+  const { body, receivers, token: sender } = request
+  const followed = followers.has(sender) ? leader : undefined
+  const gone = receivers.filter((token) => {
+    const { inbox } = (leader?.token === sender ? followers.get(token) : followed?.token === token && followed) || {}
+    if (inbox !== undefined) call.messages.push({ what: "relayed", inbox, token, outcome: undefined, relayed: { sender, body } })
+    return inbox === undefined
+  })
+  return { leader: followed?.token ?? "", gone }
 }
 
 export const leave = (flight: FlightRecord, call: FlightCall, { returnsRevalidation, token }: LeaveRequest): void => {

@@ -7,6 +7,7 @@ import { leading } from "./leading.suite.js"
 import { limits } from "./limits.suite.js"
 import { localErrors } from "./localErrors.suite.js"
 import { sharing } from "./sharing.suite.js"
+import { streams } from "./streams.suite.js"
 import { values } from "./values.suite.js"
 
 export const fanout = (world: World): void => {
@@ -17,5 +18,6 @@ export const fanout = (world: World): void => {
   caching(world)
   cancelling(world)
   limits(world)
+  streams(world)
   localErrors(world)
 }

@@ -56,6 +56,7 @@ export const setup = Effect.gen(function*() {
     leave: leave.call,
     fetch: fetch.call,
     readCached: () => Effect.die("not used here"),
+    relay: () => Effect.die("not used here"),
     forget: () => Effect.die("not used here"),
     cancel: () => Effect.die("not used here"),
     inspect: () => Effect.die("not used here"),

@@ -29,6 +29,7 @@ const retention = {
   commandTimeoutMillis,
   retentionMillis: 1,
   maxPayloadBytes: 1_000,
+  maxStreamBytes: 1_000,
   maxRunMillis: Infinity
 }
 

@@ -98,6 +98,15 @@ export const make = (options: Options): FlightStore => {
       }
     })
 
+  const relay: FlightStore["relay"] = ({ body, id, receivers, token }) =>
+    sender.send({
+      script: Lua.relay,
+      waitsForConnection: false,
+      uploadLength: body.length,
+      input: () => ({ flight: keysOf(id), token, receivers: receivers.join(" "), body }),
+      read: ({ gone, leader }) => Effect.succeed({ gone, leader })
+    })
+
   const inspect: FlightStore["inspect"] = (id) =>
     sender.send({
       script: Lua.inspectFlight,
@@ -124,6 +133,7 @@ export const make = (options: Options): FlightStore => {
     recheck: options.rechecks.recheck,
     forget,
     cancel: (request) => cancel(request),
+    relay,
     inspect,
     fetch
   }

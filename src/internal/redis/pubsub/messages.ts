@@ -6,12 +6,13 @@
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import type { FlightEvent } from "../../port/flightStore.js"
+import { relayedLengthMax } from "../../port/flightStore.js"
 import type { Notice } from "../../port/inbox.js"
 import type { InboxEvent } from "../../port/store.js"
 import { lazy } from "../../util/values.js"
 
 /**
- * The longest message is an outcome of 65,536 bytes (flight.lua). One with 64 grants, the most that a script
+ * Apart from a page of a preview, the longest message is an outcome of 65,536 bytes (flight.lua). One with 64 grants, the most that a script
  * publishes at once, is far shorter.
  */
 const maxLength = 65_536 + 1_024
@@ -47,8 +48,14 @@ const decodeMessage = lazy(() =>
  */
 const singleGrant = /^\{"v":1,"events":\[\["granted","([^"\\]+)","(\d{1,15}|[1-8]\d{15})"\]\]\}$/
 
+const relayedHeader = /^\{"v":1,"relayed":\["([^"\\]+)","([^"\\]+)"\]\}\n/
+
 /** Returns the events of a message, or `None` if this library cannot have sent it. */
 export const decode = (payload: string): Option.Option<ReadonlyArray<LeaseMessage | FlightMessage>> => {
+  const [header, receiver, sender] = relayedHeader.exec(payload) ?? []
+  if (header && receiver && sender && payload.length < relayedLengthMax + 1_024) {
+    return Option.some([{ _tag: "Relayed", token: receiver, sender, body: payload.slice(header.length) }])
+  }
   if (payload.length > maxLength) return Option.none()
   const lineEnd = payload.indexOf("\n")
   if (lineEnd >= 0) return decodeOutcome(payload, lineEnd)

@@ -126,6 +126,7 @@ const withTokens = (store: Stores, inbox: Stores["inbox"], tokens: Tokens): Stor
       ...{ inbox: flights.inbox, serverMillisAtMost: flights.serverMillisAtMost, join: flights.join },
       ...{ refresh: flights.refresh, finish: flights.finish, refuse: flights.refuse },
       cancel: flights.cancel,
+      relay: flights.relay,
       ...{ leave: flights.leave, fetch: flights.fetch, forget: flights.forget, inspect: flights.inspect },
       ...{ readCached: flights.readCached, confirm: flights.confirm },
       probe: probing(store, flights.probe)

@@ -1,0 +1,136 @@
+/**
+ * The parts that a flight's job has produced so far, and their way to its viewers in all processes (R91, previews). The
+ * store never keeps them, and the outcome has them all, so a lost message costs only time.
+ *
+ * A follower tells the leader how many parts it has. From then on it gets pages: the index of the first part, and then a
+ * part on each line.
+ */
+import * as Effect from "effect/Effect"
+import type { FlightStore, Relayed } from "../port/flightStore.js"
+import { relayedLengthMax } from "../port/flightStore.js"
+import { mayView } from "./admission.js"
+import type { Caller } from "./caller.js"
+import type { FlightState } from "./flightMachine.js"
+import { tokenOf } from "./flightMachine.js"
+import type { Parts } from "./parts.js"
+
+/** What a preview needs of `Flights`, and of its `Flight`. */
+type Engine = Readonly<{ store: FlightStore; subscribed: boolean; fork: (effect: Effect.Effect<void>) => void }>
+type Owner = Readonly<{ id: string; callers: ReadonlyMap<Caller, unknown>; state: FlightState; job: unknown }>
+
+export class Preview {
+  /** It only grows. Another run gets another array. */
+  private parts: Array<string> = []
+  /** The token of the process that has produced them, if that is another one. */
+  private run = ""
+  /** The callers that may see this run, and so any later one. */
+  private readonly viewers = new Set<Caller>()
+  /** For each follower that has asked, the number of parts that it has or was sent. */
+  private readonly followers = new Map<string, number>()
+  private unanswered = 0
+  /** Whether a follower must ask again after the answer that it waits for. */
+  private mustAsk = false
+
+  constructor(private readonly flights: Engine, private readonly flight: Owner) {}
+
+  /** A job starts in this process. */
+  restart(): void {
+    this.run = ""
+    this.parts = []
+    for (const follower of this.followers.keys()) this.followers.set(follower, 0)
+  }
+
+  /** For the job that has just started. The function adds a part, and returns false if that job has been abandoned. */
+  record(): (part: string) => boolean {
+    const { flight, parts } = this
+    this.admit()
+    return (part) => {
+      if (parts !== this.parts || flight.job === undefined) return false
+      parts.push(part)
+      this.show()
+      // Parts that come during a round trip share the next page.
+      if (this.unanswered === 0) this.sendPages()
+      return true
+    }
+  }
+
+  /** Shows the parts to those of these callers that may see them by now. */
+  admit(callers: Iterable<Caller> = this.flight.callers.keys()): void {
+    if (this.flight.state._tag === "Following") this.ask()
+    else this.add(this.admissible(callers))
+  }
+
+  onRelayed(sender: string, body: string): void {
+    const [head, ...page] = body.split("\n")
+    const index = Number(head)
+    if (page.length === 0) {
+      this.followers.set(sender, index)
+      return this.sendPages()
+    }
+    // After a gap, or from a new leader.
+    if (sender !== this.run || !(index <= this.parts.length)) return this.ask()
+    for (const part of page.slice(this.parts.length - index)) this.parts.push(part)
+    this.show()
+  }
+
+  /** A part that is longer than a page, and all after it, come only with the outcome. */
+  sendPages(): void {
+    const { flight, followers, parts } = this
+    if (flight.job === undefined) return
+    for (const [from, group] of Map.groupBy(followers.keys(), (follower) => followers.get(follower) ?? 0)) {
+      let [to, length] = [from, 0]
+      while ((length += 1 + (parts[to]?.length ?? Infinity)) <= relayedLengthMax) to++
+      if (to === from) continue
+      for (const follower of group) followers.set(follower, to)
+      const page = [from, ...parts.slice(from, to)].join("\n")
+      this.relay(group, page, ({ gone }) => gone.forEach((follower) => followers.delete(follower)))
+    }
+  }
+
+  /**
+   * A follower does this after each refresh, which repairs a loss at the end. Its parts may be those of a run that was
+   * forgotten and replaced before a caller came, so new viewers wait until the answer has named the leader.
+   */
+  private ask(): void {
+    const { flight, run } = this
+    if (flight.state._tag !== "Following" || !this.flights.subscribed) return
+    this.mustAsk = this.unanswered > 0
+    if (this.mustAsk) return
+    const admitted = this.admissible(flight.callers.keys())
+    if (admitted.length + this.viewers.size === 0) return
+    this.relay(run === "" ? [] : [run], String(this.parts.length), ({ leader }) => {
+      if (leader === "" || flight.state._tag !== "Following") return
+      if (leader !== this.run) [this.run, this.parts, this.mustAsk] = [leader, [], true]
+      this.add(admitted)
+    })
+  }
+
+  private admissible(callers: Iterable<Caller>): ReadonlyArray<Caller> {
+    return Array.from(callers).filter((one) => one.viewer && !this.viewers.has(one) && mayView(one, this.flight.state))
+  }
+
+  private add(callers: ReadonlyArray<Caller>): void {
+    for (const caller of callers) this.viewers.add(caller)
+    this.show(callers)
+  }
+
+  private show(callers: Iterable<Caller> = this.viewers): void {
+    const parts: Parts = this.parts
+    for (const caller of callers) {
+      if (this.flight.callers.has(caller)) caller.viewer?.show(parts)
+      else this.viewers.delete(caller)
+    }
+  }
+
+  private relay(receivers: ReadonlyArray<string>, body: string, onAnswer: (answer: Relayed) => void): void {
+    const [{ id }, token] = [this.flight, tokenOf(this.flight.state)]
+    if (token === undefined) return
+    this.unanswered++
+    const answered = Effect.ignore(Effect.map(this.flights.store.relay({ id, token, receivers, body }), onAnswer))
+    this.flights.fork(Effect.map(answered, () => {
+      if (--this.unanswered > 0) return
+      if (this.mustAsk) this.ask()
+      this.sendPages()
+    }))
+  }
+}
