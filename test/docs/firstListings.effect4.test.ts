@@ -8,6 +8,8 @@ import { pages as allPages } from "./recipes/document.js"
 import { prepare, redisFor, upstreamFor } from "./running.js"
 
 interface Case {
+  /** The page links to this file in place of a listing. */
+  readonly example?: string
   readonly caller?: string
   readonly prints: RegExp
   /** What the upstream must have got, in any order. */
@@ -33,6 +35,7 @@ const cases: Readonly<Record<string, ReadonlyArray<Case | string>>> = {
     { prints: /charging customer 42/ },
     { prints: /^charging customer 42\n$/ },
     { prints: /^the price is 3000\n$/ },
+    { prints: /^received Hello\nreceived world\n$/ },
     { prints: /^calling the API\n$/ },
     { ...shutDown, prints: /report for/ }
   ],
@@ -44,22 +47,25 @@ const cases: Readonly<Record<string, ReadonlyArray<Case | string>>> = {
   }],
   "docs/serverless.md": [
     {
+      example: "examples/vercel.ts",
       caller: "console.log(await (await listing.GET()).text())\nawait globalThis.locks.close()",
       prints: /^\{"answer":42\}\n$/,
       requests: ["GET /shop.example/price"]
     },
     {
+      example: "examples/lambda.ts",
       caller: `await listing.handler("42", { getRemainingTimeInMillis: () => 3_000 })\nawait listing.locks.close()`,
       prints: /^charging 42\n$/
     }
   ],
-  "docs/unit-tests.md": ["examples/shop.test.ts is this listing", { prints: /^$/ }],
+  "docs/unit-tests.md": [{ prints: /^$/ }],
   "docs/locks.md": [{ prints: /charging/ }, { prints: /^$/, requests: ["POST /payments.example/charges/42"] }],
   "docs/semaphores.md": [
     { prints: /^(.*call \d\n){5}$/ },
     { prints: /^$/, requests: [1, 2, 3, 4, 5].map((n) => `GET /rates.example/${n}`) }
   ],
   "docs/shared-results.md": [{ prints: /^.*loading\n$/ }, { prints: /^$/, requests: ["GET /shop.example/prices/pro"] }],
+  "docs/streams.md": ["recipes/answers.effect4.test.ts runs the file of this listing"],
   "docs/cron.md": [
     { ...interrupted, prints: /report for/ },
     { ...shutDown, prints: /report: \{ answer: 42 \}/, requests: [expect.stringContaining("GET /shop.example/sales/")] }
@@ -76,7 +82,7 @@ const cases: Readonly<Record<string, ReadonlyArray<Case | string>>> = {
     requests: ["GET /rates.example/today"]
   }],
   "docs/databases.md": [],
-  "docs/recipes.md": ["recipes/sources/tokens.suite.ts runs the file of this excerpt"],
+  "docs/recipes.md": [],
   "docs/errors.md": [{ caller: run("report"), prints: /reporting/ }, {
     caller: call("report"),
     prints: /^reporting\n$/
@@ -85,7 +91,9 @@ const cases: Readonly<Record<string, ReadonlyArray<Case | string>>> = {
 
 const programs = Object.entries(cases).flatMap(([page, all]) =>
   all.flatMap((one, i) =>
-    typeof one === "string" ? [] : [{ ...one, name: `${page} ${i + 1}`, code: listingsOf(page)[i]! }]
+    typeof one === "string"
+      ? []
+      : [{ ...one, name: `${page} ${i + 1}`, code: one.example ? textOf(one.example) : listingsOf(page)[i]! }]
   )
 )
 
@@ -95,7 +103,8 @@ it("Every page under Start and Features has its cases", () => {
   const [tables = ""] = /^### Start$.*?^### Production$/ms.exec(textOf("README.md")) ?? []
   const pages = ["README.md", ...[...tables.matchAll(/^\| \[.*?\]\((.*?)\)/gm)].map(([, page = ""]) => page)]
   expect(Object.keys(cases)).toEqual(pages)
-  for (const page of pages) expect(cases[page]!.length > 0, page).toBe(listingsOf(page).length > 0)
+  const isListing = (one: Case | string) => typeof one === "string" || one.example === undefined
+  for (const page of pages) expect(cases[page]!.some(isListing), page).toBe(listingsOf(page).length > 0)
 })
 
 /** A shutdown has left a tick of the cron listings due, so they need not wait for the night. */
@@ -130,7 +139,7 @@ describe("No listing gives up mutual exclusion to end a wait", () => {
     "The first listings of %s set `wait`, and no `maxHold`",
     (page) => {
       for (const code of listingsOf(page).slice(0, cases[page]!.length)) {
-        const canWait = !/locks\.(fanout|cron)\(/.test(code) // these two have no such option
+        const canWait = !/locks\.(fanout|fanoutStream|cron)\(/.test(code) // these have no such option
         expect([/\bwait: /.test(code), hasMaxHold(code)], code).toEqual([canWait, false])
       }
     }

@@ -5,7 +5,7 @@ import { setTimeout } from "node:timers/promises"
 import type { TestContext } from "vitest"
 import { describe, expect, it, vi } from "vitest"
 import { waitFor } from "../support/until.js"
-import { listingsOf } from "./listings.js"
+import { listingsOf, textOf } from "./listings.js"
 import { prepare, redisFor, upstreamFor } from "./running.js"
 
 // They wait most of the time.
@@ -22,7 +22,7 @@ const whenTold = `process.send("ready")\nawait once(process, "message")\nprocess
 const longJob = `(console.log("began at " + Date.now()), process.send("start"),
   new Promise((end) => setTimeout(end, 66_000)).then(() => process.send("end")))`
 const batch = "Array.from({ length: 200 }, (_, i) => i)"
-const lambda = listingsOf("docs/serverless.md")[1]!
+const lambda = textOf("examples/lambda.ts")
 const charge = listingsOf("docs/locks.md")[1]!
 const longerTtl = 20_000
 const invoker = `const { locks } = listing

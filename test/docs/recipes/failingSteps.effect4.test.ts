@@ -3,11 +3,10 @@ import * as TestEdition from "#test-edition"
 import { PgliteClient } from "@effect/sql-pglite"
 import { assert, describe, it, layer } from "@effect/vitest"
 import type { Scope } from "effect"
-import { Deferred, Effect, Fiber, Layer, Stream } from "effect"
+import { Deferred, Effect, Fiber, Layer } from "effect"
 import { Dlock, DlockPromise } from "effect-dlock"
 import { SqlClient } from "effect/sql"
 import { TestClock } from "effect/testing"
-import { Redis } from "ioredis"
 import { randomUUID } from "node:crypto"
 import { once } from "node:events"
 import { expect, vi } from "vitest"
@@ -24,7 +23,6 @@ import { onTick } from "../../../examples/promiseScheduler.js"
 import { accessToken as promisedToken } from "../../../examples/promiseToken.js"
 import { Printer } from "../../../examples/service.js"
 import { charge } from "../../../examples/shop.js"
-import { sharedAnswer } from "../../../examples/streamedAnswer.js"
 import { fairly } from "../../../examples/tenants.js"
 import { balance, deposit } from "../../../examples/transactions.js"
 import { geocode } from "../../../examples/upstream.js"
@@ -128,15 +126,9 @@ const oauthToken: Recipe = (step) =>
     exchange: () => succeed({ accessToken: "1", refreshToken: "1", expiresInSeconds: 60 }),
     saveRefreshToken: () => step
   })
-const streamedAnswer: Recipe = (step) =>
-  Effect.acquireUseRelease(
-    sync(() => new Redis(url, { keyPrefix: randomUUID() })),
-    (redis) => Stream.runDrain(sharedAnswer(redis, "question", Stream.fromEffect(as(step, "text")))),
-    (redis) => sync(() => redis.disconnect())
-  )
 
 describe("shared jobs", () => {
-  for (const [name, recipe] of Object.entries({ cache, cacheGroup, streamedAnswer })) {
+  for (const [name, recipe] of Object.entries({ cache, cacheGroup })) {
     inMemory(`${name}: a step that throws fails its caller, and a retry succeeds`, () =>
       gen(function*() {
         assert.include(yield* failureOf(recipe(broken)), "out of order")
@@ -144,7 +136,7 @@ describe("shared jobs", () => {
       }))
   }
 
-  for (const [name, recipe] of Object.entries({ cacheGroup, streamedAnswer })) {
+  for (const [name, recipe] of Object.entries({ cacheGroup })) {
     inMemory(`${name}: a step that hangs is given up, and a retry succeeds`, () =>
       gen(function*() {
         const { caller, steps } = yield* startStuck(recipe)

@@ -115,28 +115,6 @@ describe("recipes in several processes", () => {
       }
     }))
 
-  it.live("A streamed answer: all callers see it grow, also late ones, and it starts over after a crash", () =>
-    Effect.gen(function*() {
-      const { set, workers: [a, b, c] } = yield* setUp("answer", ["a", "b", "c"])
-      go(a)
-      yield* set("chunk a1")
-      yield* next(a, "text", "a1 ")
-      go(b)
-      yield* next(b, "text", "a1 ")
-      yield* set("chunk a2")
-      for (const worker of [a, b]) yield* next(worker, "text", "a1 a2 ")
-      yield* Effect.promise(() => a.kill())
-      yield* set("chunk b1")
-      yield* next(b, "text", "b1 ")
-      go(c)
-      yield* next(c, "text", "b1 ")
-      yield* set("chunk b2", "chunk b3")
-      for (const worker of [b, c]) {
-        yield* next(worker, "isComplete")
-        assert.deepStrictEqual(reportsOf<{ text: string }>(worker, "text").at(-1), { text: "b1 b2 b3 " })
-      }
-    }))
-
   it.live("Tenants: one with 40 jobs in two processes runs two of them, and does not delay another", () =>
     Effect.gen(function*() {
       const { dlock, set, workers } = yield* setUp("tenants", ["large", "large", "small"])

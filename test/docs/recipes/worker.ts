@@ -2,14 +2,13 @@
  * One process of a recipe, for processes.effect4.test.ts. The database and the providers that the processes share are
  * stand-ins in Redis. It reports "ready", and runs its recipe when it gets a message.
  */
-import { Effect, Layer, Stream } from "effect"
+import { Effect, Layer } from "effect"
 import { Dlock } from "effect-dlock"
 import { Redis } from "ioredis"
 import { once } from "node:events"
 import { Database, layerMigrations } from "../../../examples/migrations.js"
 import { accessToken, OAuth, RefreshFailed } from "../../../examples/oauthToken.js"
 import { spread } from "../../../examples/partitions.js"
-import { sharedAnswer } from "../../../examples/streamedAnswer.js"
 import { fairly } from "../../../examples/tenants.js"
 
 const [recipe = "", url = "", prefix = "", name = ""] = process.argv.slice(2)
@@ -79,15 +78,6 @@ const recipes: Record<string, Effect.Effect<unknown, unknown, Dlock.Dlock>> = {
       return Effect.acquireUseRelease(change(true), () => Effect.never, () => change(false))
     }
   ),
-
-  answer: Stream.runForEach(
-    sharedAnswer(
-      redis,
-      "question",
-      Stream.make(1, 2, 3).pipe(Stream.mapEffect((n) => Effect.as(untilSet(`chunk ${name}${n}`), `${name}${n} `)))
-    ),
-    (text) => report({ text })
-  ).pipe(Effect.andThen(report({ isComplete: true }))),
 
   tenants: Effect.forEach(
     Array.from({ length: name === "small" ? 1 : 20 }),
