@@ -26,6 +26,9 @@ return function(flight, token, receivers, body)
       gone[#gone + 1] = receiver
     end
   end
+  -- R68 (copies of an outcome) holds for pages too.
+  ---@rare
+  if #body > MAX_REPLICATED_BYTES then publishLocally() end
   publish()
   return "Relayed", kind == "f" and flight.leader or "", gone
 end
