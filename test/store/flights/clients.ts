@@ -100,6 +100,10 @@ export class Client {
     return Effect.flatMap(localMillis, (now) => this.store.cancel({ ...request, until: now + long }))
   }
 
+  relay(token: string, receivers: ReadonlyArray<string>, body = "text") {
+    return this.store.relay({ id: this.id, token, receivers, body })
+  }
+
   fetch(token: string) {
     return this.store.fetch({ id: this.id, token })
   }

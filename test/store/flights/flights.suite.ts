@@ -4,9 +4,12 @@
  */
 import { assert, describe } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import { relayedLengthMax } from "../../../src/internal/port/flightStore.js"
 import type { Backend } from "../clients.js"
 import { almost, inTurn, long, pastShort, short, within } from "../clients.js"
 import { follows, gone, leads, localMillis, outcome, world } from "./clients.js"
+
+const relayed = (sender: string, token: string, body = "text") => ({ _tag: "Relayed" as const, token, sender, body })
 
 export const suite = (name: string, make: Backend["make"], { elapse, theorem }: Omit<Backend, "make">): void => {
   describe(`flights in the store on ${name}`, () => {
@@ -658,6 +661,54 @@ export const suite = (name: string, make: Backend["make"], { elapse, theorem }: 
         yield* b.store.forget(id)
         assert.isTrue(yield* b.cancel("Z"))
         assert.deepStrictEqual((yield* b.events).map(outcome), ["cancelled"])
+      }))
+
+    theorem("R91: `relay` passes a text from the leader to the followers that it names, and back", () =>
+      Effect.gen(function*() {
+        const { a, b, c } = yield* world(make)
+        yield* Effect.all([a.join("A"), b.join("B"), c.join("C"), c.join("D")])
+        assert.deepStrictEqual(yield* a.relay("A", ["B", "X", "C"]), { leader: "", gone: ["X"] })
+        assert.deepStrictEqual([yield* b.events, yield* c.events], [[relayed("A", "B")], [relayed("A", "C")]])
+        assert.deepStrictEqual(yield* b.relay("B", []), { leader: "A", gone: [] })
+        assert.deepStrictEqual(yield* b.relay("B", ["A"]), { leader: "A", gone: [] })
+        assert.deepStrictEqual(yield* a.events, [relayed("B", "A")])
+      }))
+
+    theorem("R19, R91: `relay` connects nobody else, and names the leader only to a follower", () =>
+      Effect.gen(function*() {
+        const { a, b, c } = yield* world(make)
+        assert.deepStrictEqual(yield* a.relay("X", ["Y"]), { leader: "", gone: ["Y"] })
+        yield* Effect.all([a.join("A"), b.join("B"), c.join("C"), c.join("D"), c.leave("D")])
+        assert.deepStrictEqual(yield* a.relay("A", ["A", "D"]), { leader: "", gone: ["A", "D"] })
+        assert.deepStrictEqual(yield* b.relay("B", ["B", "C"]), { leader: "A", gone: ["B", "C"] })
+        for (const token of ["X", "D"]) {
+          assert.deepStrictEqual(yield* c.relay(token, ["A", "B"]), { leader: "", gone: ["A", "B"] })
+        }
+        for (const client of [a, b, c]) assert.isEmpty(yield* client.events)
+      }))
+
+    theorem("R91: After a takeover, `relay` connects the followers with the new leader only, until the end", () =>
+      Effect.gen(function*() {
+        const { a, b, c } = yield* world(make)
+        yield* Effect.all([a.join("A", { ttl: short }), elapse(pastShort), b.join("B"), c.join("C")])
+        assert.deepStrictEqual(yield* a.relay("A", ["C"]), { leader: "", gone: ["C"] })
+        assert.deepStrictEqual(yield* c.relay("C", ["A"]), { leader: "B", gone: ["A"] })
+        yield* Effect.all([b.leave("B"), c.refresh("C"), a.join("A2"), c.events])
+        assert.deepStrictEqual(yield* a.relay("A2", ["B", "C"]), { leader: "C", gone: ["B"] })
+        assert.deepStrictEqual(yield* c.events, [relayed("A2", "C")])
+        yield* c.finish("C", "x")
+        assert.deepStrictEqual(yield* c.relay("C", ["A2"]), { leader: "", gone: ["A2"] })
+        assert.deepStrictEqual(yield* a.relay("A2", ["C"]), { leader: "", gone: ["C"] })
+      }))
+
+    theorem("R91: A relayed text arrives unchanged, up to the longest", () =>
+      Effect.gen(function*() {
+        const { a, b } = yield* world(make)
+        yield* Effect.all([a.join("A"), b.join("B")])
+        for (const body of ["", "\n", "1\n\u0000\"\\\n日本", `123456\n${"ü".repeat(relayedLengthMax)}`]) {
+          yield* a.relay("A", ["B"], body)
+          assert.deepStrictEqual(yield* b.events, [relayed("A", "B", body)])
+        }
       }))
 
     theorem("The end of a job is a time of the store's own clock", () =>

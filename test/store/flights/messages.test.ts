@@ -1,7 +1,8 @@
-/** The messages that carry an outcome. */
+/** The messages that carry an outcome, or a relayed text. */
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
+import { relayedLengthMax } from "../../../src/internal/port/flightStore.js"
 import { decode } from "../../../src/internal/redis/pubsub/messages.js"
 import { redisUrl } from "../../support/needs.js"
 import { redis } from "../backends.js"
@@ -47,6 +48,25 @@ it("R19: A message with an outcome is read as a whole or not at all", () => {
       `{"v":1,"ended":["t","12"]} \n1`,
       `\n`,
       `{"v":1,"ended":["t","12"]}\n${"x".repeat(200_000)}`
+    ]
+  ) {
+    assert.isUndefined(read(message), message.slice(0, 60))
+  }
+})
+
+it("R19, R91: A message with a relayed text is read as a whole or not at all", () => {
+  const read = (message: string) => Option.getOrUndefined(decode(message))
+  const header = `{"v":1,"relayed":["t","s"]}`
+  assert.deepStrictEqual(read(`${header}\n0\na\n`), [{ _tag: "Relayed", token: "t", sender: "s", body: "0\na\n" }])
+  for (
+    const message of [
+      header,
+      ...[`["t"]`, `["t",""]`, `["t",1]`, `["t","s","u"]`, `["t\\"","s"]`].map((to) => `{"v":1,"relayed":${to}}\n0`),
+      `{"v":2,"relayed":["t","s"]}\n0`,
+      ` ${header}\n0`,
+      `${header} \n0`,
+      `\n${header}\n0`,
+      `${header}\n${"x".repeat(relayedLengthMax + 1_024)}`
     ]
   ) {
     assert.isUndefined(read(message), message.slice(0, 60))

@@ -48,6 +48,7 @@ const step = FastCheck.oneof(
   { weight: 6, arbitrary: FastCheck.record({ verb: verb("fetch"), client, token }) },
   { weight: 6, arbitrary: FastCheck.record({ verb: verb("confirm"), client, token }) },
   { weight: 9, arbitrary: FastCheck.record({ verb: verb("readCached"), client, token, stale, failure }) },
+  { weight: 6, arbitrary: FastCheck.record({ verb: verb("relay"), client, token, payload }) },
   { weight: 3, arbitrary: FastCheck.record({ verb: verb("forget"), client, token }) },
   { weight: 2, arbitrary: FastCheck.record({ verb: verb("cancel"), client, token: FastCheck.constantFrom("X", "Y") }) }
 )
@@ -110,6 +111,8 @@ const run = (client: Client, id: string, step: Step): Effect.Effect<unknown, unk
         acceptsFailure: step.failure,
         waitsForConnection: true
       })
+    case "relay":
+      return client.store.relay({ ...part, receivers: tokens, body: step.payload })
     case "forget":
       return client.store.forget(id)
     case "cancel":
@@ -178,7 +181,7 @@ describe("flights in memory and on Redis", () => {
         ...["Accepted", "Forgotten", "Superseded", "Outcome"].map((tag) => `finish ${tag}`),
         ...["Found", "Gone"].map((tag) => `readCached ${tag}`),
         ...["run Found", "run Stale", "leave Stale", "confirm Outcome"],
-        ...["Outcome", "Stored", "Moved"]
+        ...["Outcome", "Stored", "Moved", "Relayed"]
       ]
       for (const what of usual) assert.isAbove(seen.get(what) ?? 0, 0, what)
       // All walks are needed to see all of that, however busy the machine is.

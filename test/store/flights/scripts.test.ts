@@ -230,6 +230,19 @@ describe("a cancellation", () => {
     }))
 })
 
+it.live("R91: `relay` writes nothing, so a full Redis passes it on", () =>
+  Effect.gen(function*() {
+    const { url } = yield* ownServer
+    const admin = yield* openClient(url)
+    const { a, b } = yield* worldOf(redis(url))
+    yield* Effect.all([a.join("A"), b.join("B"), Effect.promise(() => admin.config("SET", "maxmemory", "1"))])
+    const writes = Effect.promise(async () => /changes_since_last_save:\d+/.exec(await admin.info("persistence"))![0])
+    const before = yield* writes
+    yield* Effect.all([a.relay("A", ["B"]), b.relay("B", ["A"])])
+    assert.strictEqual(yield* writes, before)
+    for (const client of [a, b]) assert.deepStrictEqual((yield* client.events).map(({ _tag }) => _tag), ["Relayed"])
+  }))
+
 describe("a hash of another program in place of a flight", () => {
   it.live("A hash of another program in place of a flight fails every command that uses it, and stays unchanged", () =>
     Effect.gen(function*() {

@@ -22,7 +22,7 @@ const [clock, ears, log] = ["test:clock", "test:ears", "test:log"]
 const scripts = [
   ...[Lua.acquire, Lua.refresh, Lua.leave, Lua.lower, Lua.raiseFence, Lua.revoke, Lua.inspect],
   ...[Lua.join, Lua.refreshFlights, Lua.finish, Lua.refuse, Lua.leaveFlight, Lua.fetch, Lua.forget],
-  ...[Lua.readCached, Lua.recheck, Lua.confirm, Lua.cancelFlight]
+  ...[Lua.readCached, Lua.recheck, Lua.confirm, Lua.cancelFlight, Lua.relay]
 ] as ReadonlyArray<Script<any, unknown>>
 
 const lockKeys = (n: number): Lua.LockKeys => {
@@ -239,6 +239,12 @@ const step = FastCheck.oneof(
     Lua.cancelFlight,
     FastCheck.record({ flight: one.map(flightKeys), token: FastCheck.constantFrom("X", "Y"), retentionMillis: millis, ahead })
       .map((given) => (now: number) => ({ ...given, notAfter: now + given.ahead, payload: "cancelled", inbox: "ear" }))
+  ),
+  script(
+    3,
+    Lua.relay,
+    FastCheck.record({ flight: one.map(flightKeys), token, body: payload.map(toBytes) })
+      .map((given) => () => ({ ...given, receivers: "T0 T1 T2 T3" }))
   ),
   script(1, Lua.forget, one.map((n) => () => ({ flight: flightKeys(n) }))),
   {

@@ -11,7 +11,7 @@ const names = new Map(
   [
     ...[Lua.acquire, Lua.leave, Lua.refresh, Lua.lower, Lua.raiseFence, Lua.inspect, Lua.run, Lua.runReads],
     ...[Lua.join, Lua.refreshFlights, Lua.finish, Lua.leaveFlight, Lua.fetch, Lua.readCached, Lua.refuse],
-    ...[Lua.confirm, Lua.withdraw, Lua.recheck, Lua.cancelFlight]
+    ...[Lua.confirm, Lua.withdraw, Lua.recheck, Lua.cancelFlight, Lua.relay]
   ].flatMap(({ lua, name, sha }) => [[sha, name], [asShown(wrap(lua)), name]] as const)
 )
 

@@ -4,12 +4,15 @@ import { assert, describe, it } from "@effect/vitest"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as ManagedRuntime from "effect/ManagedRuntime"
+import * as Stream from "effect/Stream"
 import { Redis } from "ioredis"
 import { setTimeout as sleep } from "node:timers/promises"
 import { isDeepStrictEqual } from "node:util"
 import { Dlock } from "../../../src/index.js"
+import { longTtl } from "../../support/longTtl.js"
 import { startRedis } from "../../support/redisServer.js"
 import { waitFor } from "../../support/until.js"
+import { makeFeed, watch } from "../../support/viewers.js"
 import { watchAsked } from "./asked.js"
 
 type Service = ManagedRuntime.ManagedRuntime<Dlock.Dlock, unknown>
@@ -73,6 +76,33 @@ describe("a flight", () => {
         assert.isBelow(took, 10_000)
       }))
   }
+
+  it("R91: A stream that no other process watches costs what a plain flight does", () =>
+    withServices(1, async (_, url, [service]) => {
+      const stream = Dlock.fanoutStream("lone", Stream.tap(Stream.range(1, 20), () => Effect.sleep(1)))
+      const { asked } = await watchAsked(url, () => service!.runPromise(Stream.runDrain(stream)))
+      assert.deepStrictEqual(others(asked), { join: 1, finish: 1 })
+    }))
+
+  it("R91: A part costs one command, and one message for each following process with viewers", () =>
+    withServices(4, (admin, url, services) =>
+      Effect.runPromise(Effect.gen(function*() {
+        const [plain, ...viewing] = yield* Effect.forEach(services, (one) => Effect.promise(() => one.runPromise(Dlock.Dlock)))
+        const [{ give, source }, options] = [yield* makeFeed, { ttl: longTtl }]
+        yield* give("first")
+        const viewers = yield* Effect.forEach(
+          viewing,
+          (dlock) => Effect.tap(watch(dlock, source, options), (viewer) => viewer.has(1))
+        )
+        yield* Effect.forkChild(plain!.fanout("id", Effect.never, options))
+        yield* Effect.promise(() => waitFor(async () => await admin.zcard("dlock:flight:{id}:followers") === 3))
+        const tenParts = Effect.forEach(
+          Array.from({ length: 10 }, (_, i) => 2 + i),
+          (count) => Effect.andThen(give("next"), Effect.forEach(viewers, (viewer) => viewer.has(count)))
+        )
+        const { asked } = yield* Effect.promise(() => watchAsked(url, () => Effect.runPromise(tenParts)))
+        assert.deepStrictEqual(others(asked), { relay: 10, message: 20 })
+      }))))
 
   it("G38: An outcome over 64 KB is not pushed to followers, and costs each a fetch and a confirmation", () =>
     withServices(4, async (admin, url, services) => {

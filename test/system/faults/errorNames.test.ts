@@ -30,7 +30,7 @@ const callsOf = (
   fanout: dlock.fanout("id", Effect.void, { keep: "1 minute" }),
   push: dlock.push("pushed", () => Effect.void),
   forget: dlock.forget("id"),
-  fanoutStream: Stream.runDrain(dlock.fanoutStream("id", Stream.empty)),
+  fanoutStream: Stream.runDrain(dlock.fanoutStream("streamed", Stream.empty)),
   cancel: dlock.cancel("id"),
   health: dlock.health,
   inspect: dlock.inspect("k"),
