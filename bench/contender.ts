@@ -42,6 +42,16 @@ export interface Flights {
   readonly landed: (result: string) => void
 }
 
+/** One viewer of a shared stream of texts. */
+export interface View {
+  readonly id: string
+  /** Whether the parts are cached after the end. */
+  readonly isKept: boolean
+  readonly source: () => AsyncGenerator<string, void>
+  /** Gets all that arrives. One text may have several parts. */
+  readonly onText: (text: string) => void
+}
+
 /** A cached result. It is a list of records, because parsing one long string costs much less. */
 export type Products = ReadonlyArray<{ readonly id: number; readonly name: string; readonly price: number }>
 
@@ -70,6 +80,7 @@ export interface Session {
   readonly contend?: ((work: Contention) => Promise<unknown>) | undefined
   readonly semaphore?: ((work: Contention) => Promise<unknown>) | undefined
   readonly fanout?: ((work: Flights) => Promise<unknown>) | undefined
+  readonly view?: ((work: View) => Promise<unknown>) | undefined
   readonly read?: ((work: Reads) => Promise<unknown>) | undefined
   readonly calls?: Calls | undefined
   /** Removes a result from the cache. */

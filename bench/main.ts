@@ -25,6 +25,7 @@ import { newKeys, released } from "./scenarios/newKeys.js"
 import { quorum } from "./scenarios/quorum.js"
 import { sizes } from "./scenarios/sizes.js"
 import { steady } from "./scenarios/steady.js"
+import { streams } from "./scenarios/streams.js"
 import { bundleWorkers } from "./support/bundle.js"
 import { buildProxy, startProxy } from "./support/network.js"
 import { play, stopGroups } from "./support/play.js"
@@ -39,6 +40,7 @@ const parts: Record<string, ReadonlyArray<Scenario>> = {
   semaphore: routes.map(semaphore),
   fanout: routes.flatMap(fanout),
   steady: [4, 40].map(steady),
+  streams,
   quorum,
   held: [held],
   hits,

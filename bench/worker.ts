@@ -12,6 +12,7 @@ import type { ContenderId } from "./contenders/index.js"
 import { contenders } from "./contenders/index.js"
 import { sentSoFar } from "./support/counting.js"
 import { serveHttp } from "./support/http.js"
+import { indices } from "./support/loops.js"
 import { orderKey } from "./support/memory.js"
 import { sum } from "./support/stats.js"
 import type {
@@ -27,6 +28,7 @@ import type {
   Run,
   ServeWork,
   SteadyWork,
+  StreamWork,
   Work
 } from "./support/work.js"
 
@@ -106,6 +108,34 @@ const steady = async ({ ids, intervalMillis, ...work }: SteadyWork, startAt: num
     landed: sum(calls.map(({ landed }) => landed)),
     callMillis: calls.map(({ millis }) => millis)
   }
+}
+
+/** A part is a line with its number and the time of its making. */
+const stream = async (work: StreamWork, index: number): Promise<Report> => {
+  const { id, intervalMillis, isKept, parts, viewers, waitMillis } = work
+  const report = { executions: 0, landed: 0, callMillis: [] as Array<number> }
+  async function* source() {
+    report.executions++
+    if (waitMillis > 0) await sleep(waitMillis)
+    for (let part = 0; part < parts; part++) {
+      yield `${part} ${Math.round(monotonicMicros())}\n`
+      if (intervalMillis > 0) await sleep(intervalMillis)
+    }
+  }
+  await Promise.all(indices(viewers[index] ?? 0).map(async (viewer) => {
+    let count = 0
+    const onText = (text: string) => {
+      for (const line of text.split("\n").slice(0, -1)) {
+        const [part, madeAt] = line.split(" ")
+        if (Number(part) !== count++) throw new Error("a part came out of order")
+        report.callMillis.push((monotonicMicros() - Number(madeAt)) / 1000)
+      }
+    }
+    if (index + viewer > 0) await sleep(waitMillis / 2)
+    await can(session.view)({ id, isKept, source, onText })
+    if (count === parts) report.landed++
+  }))
+  return report
 }
 
 /** Each product takes about 100 bytes of JSON. */
@@ -229,7 +259,7 @@ const prepare = async (work: Work, url: string) => {
   heapBefore = await heapBytes()
 }
 
-const play = (work: Work, startAt: number): Promise<Report> => {
+const play = (work: Work, startAt: number, index: number): Promise<Report> => {
   switch (work.kind) {
     case "cycle":
     case "multi":
@@ -241,6 +271,8 @@ const play = (work: Work, startAt: number): Promise<Report> => {
       return fanout(work)
     case "steady":
       return steady(work, startAt)
+    case "stream":
+      return stream(work, index)
     case "read":
       return read(work)
     case "rewrite":
@@ -254,11 +286,11 @@ const play = (work: Work, startAt: number): Promise<Report> => {
   }
 }
 
-const measured = async (work: Work, startAt: number): Promise<Done> => {
+const measured = async (work: Work, startAt: number, index: number): Promise<Done> => {
   const earlier = sentSoFar()
   const cpu = process.cpuUsage()
   const startedAt = monotonicMicros()
-  const report = await play(work, startAt)
+  const report = await play(work, startAt, index)
   const endedAt = monotonicMicros()
   const { system, user } = process.cpuUsage(cpu)
   const sent = Object.entries(sentSoFar()).map(([name, count]) => [name, count - (earlier[name] ?? 0)] as const)
@@ -280,7 +312,7 @@ const obey = async (order: Order) => {
     process.send!({ type: "ready" })
   } else if (order.type === "go") {
     await sleepUntil(order.startAt)
-    const done = await measured(work!, order.startAt)
+    const done = await measured(work!, order.startAt, order.index)
     process.send!({ type: "done", done })
   } else {
     const at = monotonicMicros()

@@ -16,6 +16,7 @@ export const contenders = {
   redlockUniversal: async () => (await import("./redlockUniversal.js")).redlockUniversal,
   effectDistributedLock: async () => (await import("./effectDistributedLock.js")).effectDistributedLock,
   dlock12: async () => (await import("./dlock12.js")).dlock12,
+  resumableStream: async () => (await import("./resumableStream.js")).resumableStream,
   oursOnThree: async () => (await import("./quorum.js")).oursOnThree,
   redlockOnThree: async () => (await import("./quorum.js")).redlockOnThree,
   redlockUniversalOnThree: async () => (await import("./quorum.js")).redlockUniversalOnThree,

@@ -6,6 +6,7 @@ import * as Exit from "effect/Exit"
 import * as Layer from "effect/Layer"
 import * as ManagedRuntime from "effect/ManagedRuntime"
 import * as Scope from "effect/Scope"
+import * as Stream from "effect/Stream"
 import { Redis } from "ioredis"
 import { setTimeout as sleep } from "node:timers/promises"
 import { Dlock, DlockPromise, PubSubLayer, RedisLayer } from "../../src/index.js"
@@ -30,6 +31,8 @@ const withLock: WithLock<Dlock.Dlock> = (key, body) => Dlock.withLock(({ fencing
 const withPermitOf = (permits: number): WithLock<Dlock.Dlock> => (key, body) =>
   Effect.flatMap(Dlock.semaphore(key, { permits }), (semaphore) => semaphore.withPermits(1)(() => body()))
 
+const keepIf = (isKept: boolean) => isKept ? { keep: "1 minute" } as const : {}
+
 export const openOn = async (layer: DlockLayer): Promise<Session> => {
   const runtime = await start(layer)
   // Servers start one fiber for each request in this way. `runtime.runFork` would also keep a list of them.
@@ -45,6 +48,10 @@ export const openOn = async (layer: DlockLayer): Promise<Session> => {
     fanout: ({ callers, ids, job, landed }) => {
       const ask = (id: string) => Effect.map(Dlock.fanout(id, Effect.promise(() => job(id))), landed)
       return fiberEach(fork, ids.flatMap((id) => Array.from({ length: callers }, () => ask(id))))
+    },
+    view: ({ id, isKept, onText, source }) => {
+      const parts = Dlock.fanoutStream(id, Stream.suspend(() => Stream.fromAsyncIterable(source(), String)), keepIf(isKept))
+      return runtime.runPromise(Stream.runForEach(parts, (part) => Effect.sync(() => onText(part))))
     },
     calls: {
       lock: (key, job) => runtime.runPromise(Dlock.withLock(Effect.promise(job), key)),
@@ -85,6 +92,9 @@ export const oursWithPromises: Contender = {
           do await locks.withLock(nextKey(key), async () => body())
           while (again())
         })),
+      view: async ({ id, isKept, onText, source }) => {
+        for await (const part of locks.fanoutStream(id, source, keepIf(isKept))) onText(part)
+      },
       calls: { lock: (key, job) => locks.withLock(key, job), fanout: (id, job) => locks.fanout(id, job) }
     }
   }

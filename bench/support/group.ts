@@ -120,7 +120,7 @@ const play = async ({ admin, proxies, servers, workers }: Members, route: Route,
   await Promise.all(workers.map((worker) => answer(worker, "ready", 60_000)))
   const before = await cpuMicrosOf(admin)
   const startAt = monotonicMicros() + (workers.length === 1 ? 0 : 20_000)
-  for (const worker of workers) order(worker, { type: "go", startAt })
+  for (const [index, worker] of workers.entries()) order(worker, { type: "go", startAt, index })
   const processes = await Promise.all(workers.map((worker) => untilDone(worker, work)))
   const after = await cpuMicrosOf(admin)
   const sent = sentBy(processes)

@@ -39,6 +39,20 @@ export interface SteadyWork {
   readonly payloadBytes: number
 }
 
+/** The first viewer of the first process starts the source. The others come halfway through `waitMillis`. */
+export interface StreamWork {
+  readonly kind: "stream"
+  readonly id: string
+  /** Their number in each process. */
+  readonly viewers: ReadonlyArray<number>
+  readonly parts: number
+  /** The pause before the first part. */
+  readonly waitMillis: number
+  /** The pause after each part. */
+  readonly intervalMillis: number
+  readonly isKept: boolean
+}
+
 /** An HTTP server makes one call for each request. */
 export interface ServeWork {
   readonly kind: "serve"
@@ -87,6 +101,7 @@ export type Work =
   | ContendWork
   | FanoutWork
   | SteadyWork
+  | StreamWork
   | ServeWork
   | FleetWork
   | ReadWork
@@ -96,8 +111,8 @@ export type Work =
 export type Order =
   /** `url` is that of the server, or of the proxy before it. */
   | { readonly type: "prepare"; readonly work: Work; readonly url: string }
-  /** The start, by the clock of `monotonicMicros`. */
-  | { readonly type: "go"; readonly startAt: number }
+  /** The start, by the clock of `monotonicMicros`, and the index of the process among those that play. */
+  | { readonly type: "go"; readonly startAt: number; readonly index: number }
   | { readonly type: "report" }
 
 export interface Run {
@@ -117,7 +132,7 @@ export interface Done {
   readonly turns: ReadonlyArray<Turn>
   /** The runs of shared jobs. */
   readonly runs: ReadonlyArray<Run>
-  /** How long each call of a `SteadyWork` took, from the time at which it was due. */
+  /** How long each call of a `SteadyWork` took, from the time at which it was due, or each part to reach each viewer. */
   readonly callMillis: ReadonlyArray<number>
   /** The processor time of this process. A busy machine hardly changes it. */
   readonly cpuMicros: number
