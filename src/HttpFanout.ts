@@ -5,11 +5,9 @@
  * {@link layer} and {@link client} protect an upstream, {@link middleware} the routes of a server. Responses are not
  * cached, unless you set `keep`.
  *
- * `GET` and `HEAD` requests share a response if they have the same method, URL and headers. All headers count, except
- * {@link harmlessHeaders} and those in the option `ignore`. So two users, two tenants and two languages never share,
- * and two callers with the same token do. The option `vary` lists the headers that count instead. The
- * `FetchHttpClient.RequestInit` counts too, and on a server the client's address. A client's request to a loopback or
- * link-local address, such as `localhost`, is shared only by processes with the same host name.
+ * [The manual](../docs/http.md) says which requests share a response, and which responses are for a single caller.
+ * Besides that, the `FetchHttpClient.RequestInit` of a request counts like a header, and a 304 or a 412 is not for a
+ * caller with different conditions.
  *
  * These requests are never shared:
  *
@@ -18,22 +16,7 @@
  *   `signal`, unless there is a `key`;
  * - with a parameter that is `Redacted` or named in Effect's `UrlParams.CurrentRedactedNames`, unless there is a `key`.
  *
- * Redis stores the response unchanged. The names of its keys, and the spans of this library, have only hashes of the
- * URL, the headers, `identity` and the result of `key`.
- *
- * Some responses are for a single caller. The caller that sent the request gets such a response unchanged, and all
- * others send their own request:
- *
- * - with `Set-Cookie`, or with `Cache-Control: private` or `no-store`;
- * - with a `Vary` that would have given another caller a different response, unless there is a `key`;
- * - after redirects that changed more of the URL than its scheme, host, port or trailing slash;
- * - a 304 or a 412, if the other caller has different conditions;
- * - bodies over `maxBodyBytes`, and streams: `text/event-stream`, and bodies that do not end within `maxBodyTime`.
- *
- * After `maxRun`, a request is cancelled, even a long poll, and its callers send their own, or fail under
- * `onBackendError: "fail"`. A response that its caller already has, such as a stream, is not cut off.
- *
- * This module has its own subpath, `effect-dlock/HttpFanout`, because no other module needs HTTP.
+ * Redis stores the response unchanged. The names of its keys, and the spans of this library, have only hashes.
  *
  * @module
  * @since 4.0.0
@@ -114,10 +97,7 @@ export interface Options<Request> {
    * `min-fresh` that is not met. `stale-while-revalidate`, `must-understand`, `max-stale`, `only-if-cached` and
    * `Pragma` are ignored, and requests that differ only in `Cache-Control` or `Pragma` count as identical. The cache
    * never revalidates, and stores no ranges. Of a response that varies on an ignored header, it stores one variant.
-   *
-   * A successful `PUT`, `POST`, `DELETE` or `PATCH` through a client or middleware with `keep` invalidates its URL in
-   * all processes, unless Redis is down. Once it has returned, no new caller gets a response that was requested from
-   * that URL before, whatever its status and headers.
+   * A successful write [invalidates its URL](../docs/http.md#caching).
    */
   readonly keep?: Edition.DurationInput | undefined
   /** The size limit of a shared body. Larger bodies are not read into memory. Defaults to 524,288. */
@@ -199,9 +179,7 @@ type IdentityOrKey = { readonly identity: string } | { readonly key: object }
  *
  * Requests are compared as they are sent, after `HttpClient.mapRequest` and similar functions, whether you apply these
  * before or after. The query string is compared as written, because only the upstream knows whether its order matters.
- *
- * A client reads its own writes: once its `PUT`, `POST`, `DELETE` or `PATCH` has returned without an error status, it
- * gets no response for that path that was requested before.
+ * A client [reads its own writes](../docs/http.md#reading-your-own-writes).
  *
  * Whatever you applied to the client before (`retry`, `filterStatus`, `followRedirects`) runs once for all callers. An
  * error status is a value, not an error. All callers share a client error: it has the same tag, reason and message, and
@@ -267,9 +245,8 @@ export const client: {
  * What a route hides from the access log and the span stays hidden for all requests that share its response. A request
  * that is cancelled while it waits never reaches its route, so its path is logged as `/REDACTED`.
  *
- * Clients with different addresses share nothing, with or without a proxy, until you put `X-Forwarded-For` into
- * `ignore`, or set `vary`. The same goes for `User-Agent`. Let `X-Forwarded-Host`, `-Port` and `-Proto` count, because
- * they tell sites apart.
+ * Clients share nothing until you set `ignore` or `vary`: see [the manual](../docs/http.md#which-requests-share-a-response).
+ * Let `X-Forwarded-Host`, `-Port` and `-Proto` count, because they tell sites apart.
  *
  * **Gotchas**: if a handler uses more than the URL and the headers, such as a client certificate, put it into
  * `key`. As the middleware of `HttpServer.serve` it sees only responses, so clients see a failure, but its cause is

@@ -315,7 +315,9 @@ export const relay = ({ followers, leader }: FlightRecord, call: FlightCall, req
   const followed = followers.has(sender) ? leader : undefined
   const gone = receivers.filter((token) => {
     const { inbox } = (leader?.token === sender ? followers.get(token) : followed?.token === token && followed) || {}
-    if (inbox !== undefined) call.messages.push({ what: "relayed", inbox, token, outcome: undefined, relayed: { sender, body } })
+    if (inbox !== undefined) {
+      call.messages.push({ what: "relayed", inbox, token, outcome: undefined, relayed: { sender, body } })
+    }
     return inbox === undefined
   })
   return { leader: followed?.token ?? "", gone }

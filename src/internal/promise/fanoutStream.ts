@@ -2,28 +2,26 @@
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import { AsyncResource } from "node:async_hooks"
-import type { FanoutContext, FanoutOptions } from "../../DlockPromise.js"
+import type { FanoutContext, FanoutOptions, InstanceOptions } from "../../DlockPromise.js"
 import { Recorder } from "../api/fanout/recorder.js"
 import { Viewer, viewerOption } from "../api/fanout/viewer.js"
+import type { CallSite } from "../api/reporting/callSite.js"
 import { afterTurn } from "../runtime/eventLoop.js"
 import type { PromiseCall } from "./call.js"
 import { unwrap } from "./call.js"
+import type { Calls } from "./calls.js"
+import { fanout } from "./fanout.js"
 import { enclosingRuns } from "./jobs.js"
-
-/** Calls `fanout` for the id, and passes on the call. */
-type Fanout = (
-  job: (context: FanoutContext) => Promise<unknown>,
-  options: object,
-  onCall: (call: PromiseCall) => void
-) => Promise<unknown>
 
 type Source<A> = (context: FanoutContext) => AsyncIterable<A> | PromiseLike<AsyncIterable<A>>
 
 export const fanoutStream = <A>(
-  fanout: Fanout,
+  calls: Calls,
+  site: CallSite | undefined,
   id: string,
   source: Source<A>,
-  options: FanoutOptions<Array<A>> | undefined
+  options: FanoutOptions<Array<A>> | undefined,
+  reentrant: InstanceOptions["reentrant"]
 ): AsyncIterableIterator<A> => {
   if (typeof source !== "function") {
     throw new TypeError("effect-dlock: the source of `fanoutStream` must be a function, such as `async function*() {}`")
@@ -40,9 +38,9 @@ export const fanoutStream = <A>(
 
   async function* watch(): AsyncGenerator<A, void> {
     if (hasLeft) return
-    const watched = { ...options, [viewerOption]: viewer }
-    const called = resource.runInAsyncScope(() => fanout(jobOf(source), watched, (made) => call = made))
-    void called.then(Exit.succeed, Exit.fail).then(viewer.end)
+    const watched: object = { ...options, [viewerOption]: viewer }
+    const start = () => fanout(calls, site, id, jobOf(source), watched, reentrant, (made) => call = made)
+    void resource.runInAsyncScope(start).then(Exit.succeed, Exit.fail).then(viewer.end)
     try {
       while (!hasLeft) {
         if (viewer.isBehind) await new Promise<void>((resolve) => afterTurn(resolve))

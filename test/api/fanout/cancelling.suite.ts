@@ -22,7 +22,11 @@ export const cancelling = ({ elapse, makeServer, test }: World) => {
     Effect.gen(function*() {
       const [start, id] = [yield* makeServer, yield* newKey]
       const [a, b, c] = [yield* start, yield* start, yield* start]
-      const [started, end, stopped] = [Deferred.makeUnsafe<void>(), Deferred.makeUnsafe<void>(), Deferred.makeUnsafe<void>()]
+      const [started, end, stopped] = [
+        Deferred.makeUnsafe<void>(),
+        Deferred.makeUnsafe<void>(),
+        Deferred.makeUnsafe<void>()
+      ]
       let runs = 0
       const work = Effect.sync(() => runs++).pipe(
         Effect.andThen(Deferred.succeed(started, undefined)),
@@ -30,7 +34,9 @@ export const cancelling = ({ elapse, makeServer, test }: World) => {
         Effect.ensuring(Deferred.succeed(stopped, undefined))
       )
       const call = ({ dlock }: typeof a) =>
-        Effect.forkChild(dlock.fanout(id, isDeaf ? Effect.uninterruptible(work) : work, { ...options, localErrors: true }))
+        Effect.forkChild(
+          dlock.fanout(id, isDeaf ? Effect.uninterruptible(work) : work, { ...options, localErrors: true })
+        )
       const calls = [yield* call(a)]
       yield* Deferred.await(started)
       calls.push(yield* call(b))
@@ -109,7 +115,11 @@ export const cancelling = ({ elapse, makeServer, test }: World) => {
       Effect.gen(function*() {
         const [{ dlock }, id] = [yield* Effect.flatten(makeServer), yield* newKey]
         const told = Deferred.makeUnsafe<string, unknown>()
-        const { complete } = yield* dlock.push<string, never, never>(id, (exit) => Effect.asVoid(Deferred.done(told, exit)), { keep })
+        const { complete } = yield* dlock.push<string, never, never>(
+          id,
+          (exit) => Effect.asVoid(Deferred.done(told, exit)),
+          { keep }
+        )
         assert.isTrue(yield* dlock.cancel(id))
         assert.strictEqual(reasonOf(yield* Effect.flip(Deferred.await(told))), "Cancelled")
         yield* complete(Exit.succeed("old"))

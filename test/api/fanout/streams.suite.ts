@@ -22,8 +22,13 @@ const makeSource = <A>() => {
   const stream = Stream.unwrap(Effect.map(Queue.unbounded<A | "end" | "fail">(), (queue) => {
     const run = { queue, isOpen: true }
     runs.push(run)
-    const next = Effect.flatMap(Queue.take(queue), (part): Effect.Effect<readonly [Array<A>, Option.Option<0>], string> =>
-      part === "fail" ? Effect.fail("failed") : Effect.succeed(part === "end" ? [[], Option.none()] : [[part], Option.some(0)]))
+    const next = Effect.flatMap(
+      Queue.take(queue),
+      (part): Effect.Effect<readonly [Array<A>, Option.Option<0>], string> =>
+        part === "fail"
+          ? Effect.fail("failed")
+          : Effect.succeed(part === "end" ? [[], Option.none()] : [[part], Option.some(0)])
+    )
     return Stream.ensuring(Stream.paginate(0 as const, () => next), Effect.sync(() => run.isOpen = false))
   }))
   const give = (run: number, ...parts: ReadonlyArray<A | "end" | "fail">) =>
@@ -49,7 +54,10 @@ const watch = <A>(
       dlock.fanoutStream(id, source, options),
       (part) => Effect.andThen(Effect.sync(() => parts.push(part)), onPart)
     ).pipe(
-      Effect.match({ onSuccess: () => "end", onFailure: (error) => error instanceof Dlock.FanoutError ? error.reason : error }),
+      Effect.match({
+        onSuccess: () => "end",
+        onFailure: (error) => error instanceof Dlock.FanoutError ? error.reason : error
+      }),
       Effect.forkChild
     )
     return {
@@ -67,7 +75,8 @@ export const streams = ({ elapse, makeServer, test }: World) => {
       const [start, id, source] = [yield* makeServer, yield* newKey, makeSource<unknown>()]
       const scope = yield* Effect.acquireRelease(Scope.make(), (scope) => Scope.close(scope, Exit.void))
       const [a, b, c] = [yield* Scope.provide(start, scope), yield* start, yield* start]
-      const view = ({ dlock }: typeof a, onPart?: Effect.Effect<void>) => watch(dlock, id, source.stream, options, onPart)
+      const view = ({ dlock }: typeof a, onPart?: Effect.Effect<void>) =>
+        watch(dlock, id, source.stream, options, onPart)
       const own = yield* view(a)
       yield* source.give(1, "one")
       const other = yield* view(b)
@@ -90,7 +99,16 @@ export const streams = ({ elapse, makeServer, test }: World) => {
     test("G121: Parts of any storable type arrive unchanged, live and with the outcome", () =>
       Effect.gen(function*() {
         const { c, give, other, view } = yield* running({ keep })
-        const odd = [[1, [2]], [], undefined, null, "a\nb]\u2028\ud800", { 2: 1, b: new Date(0) }, 5n, new Map([[1, 2]])]
+        const odd = [
+          [1, [2]],
+          [],
+          undefined,
+          null,
+          "a\nb]\u2028\ud800",
+          { 2: 1, b: new Date(0) },
+          5n,
+          new Map([[1, 2]])
+        ]
         yield* Effect.andThen(give(1, ...odd), other.has(1 + odd.length))
         yield* give(1, "end")
         assert.deepStrictEqual(yield* other.all, ["one", ...odd, "end"])
@@ -184,13 +202,14 @@ export const streams = ({ elapse, makeServer, test }: World) => {
           keep: (exit) => (seen.push(exit), keep),
           accept: (parts) => seen.push(parts) > 0
         }
-        for (const source of [Stream.fromIterable(tokens), Stream.empty]) {
-          const viewer = yield* watch(dlock, id, source, options)
+        for (const source of [tokens, []].map((all) => Stream.fromIterable(all))) {
+          const viewer = yield* watch<Token>(dlock, id, source, options)
           assert.deepStrictEqual(yield* viewer.all, [...tokens, "end"])
-          assert.instanceOf(viewer.parts[0], Token)
+          assert.isTrue(viewer.parts[0] instanceof Token)
         }
         assert.deepStrictEqual(seen, [Exit.succeed(tokens), tokens])
-        assert.deepStrictEqual(yield* dlock.fanout<unknown, never, never>(id, Effect.void, { keep }), [{ text: "a" }, { text: "b" }])
+        const plain = yield* dlock.fanout<unknown, never, never>(id, Effect.void, { keep })
+        assert.deepStrictEqual(plain, [{ text: "a" }, { text: "b" }])
       }))
 
     test("A result that is no list fails a viewer", () =>

@@ -19,9 +19,10 @@ const quietSource = () => {
   return { source, stopped: stopped.promise }
 }
 
-const of = <A>(...parts: ReadonlyArray<A>) => async function*() {
-  yield* parts
-}
+const of = <A>(...parts: ReadonlyArray<A>) =>
+  async function*() {
+    yield* parts
+  }
 
 test("G121: A viewer that leaves while it waits has left immediately, and half a run is not cached", async ({ a, b, key }) => {
   const { source, stopped } = quietSource()
@@ -106,7 +107,10 @@ it("G121: Viewers of a long answer give the event loop turns, and share the work
   const stringify = vi.spyOn(JSON, "stringify")
   onTestFinished(() => stringify.mockRestore())
   let [count, mostInTurn] = [0, 0]
-  const viewers = Array.from({ length: 10 }, () => Array.fromAsync(locks.fanoutStream("id", source, { keep }), () => count++))
+  const viewers = Array.from(
+    { length: 10 },
+    () => Array.fromAsync(locks.fanoutStream("id", source, { keep }), () => count++)
+  )
   for (let before = 0; count < 10_000; before = count) {
     await setImmediate()
     mostInTurn = Math.max(mostInTurn, count - before)

@@ -1,7 +1,9 @@
 /** Behaves like ioredis: after a reconnect it sends all unanswered commands again, and selects its database again. */
-import type { Status } from "../../../src/internal/redis/driver/driver.js"
 import { Client } from "./client.js"
 import type { Process } from "./process.js"
+
+/** `wait`: a command opens the connection. `connect`: connected, but not ready for commands. `end`: closed for good. */
+type Status = "wait" | "connecting" | "connect" | "ready" | "close" | "reconnecting" | "end"
 
 export interface Options {
   readonly host?: string | undefined

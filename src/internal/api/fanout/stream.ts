@@ -24,7 +24,11 @@ const ofList = (schema: Fanout.AnyOptions["schema"]): Fanout.AnyOptions["schema"
 }
 
 export const makeFanoutStream = (fanout: Service["fanout"]): Service["fanoutStream"] =>
-<A, E, R>(id: string, source: Stream.Stream<A, E, R>, options?: Fanout.WithKeep<Fanout.AnyOptions, ReadonlyArray<A>, E>) =>
+<A, E, R>(
+  id: string,
+  source: Stream.Stream<A, E, R>,
+  options?: Fanout.WithKeep<Fanout.AnyOptions, ReadonlyArray<A>, E>
+) =>
   Edition.unwrapScoped(Effect.suspend(() => {
     const schema = ofList(options?.schema)
     const job = Effect.flatMap(currentFiber, (fiber) => {
