@@ -9,8 +9,8 @@ import { patienceMillis, until } from "./until.js"
 
 /** "end" ends the source. */
 export const makeFeed = Effect.map(Queue.unbounded<string>(), (queue) => ({
-  source: Stream.takeWhile(Stream.fromQueue(queue), (part) => part !== "end"),
-  give: (...parts: ReadonlyArray<string>) => Queue.offerAll(queue, parts)
+  source: Stream.takeWhile(Stream.forever(Stream.fromEffect(Queue.take(queue))), (part) => part !== "end"),
+  give: (part: string) => Queue.offer(queue, part)
 }))
 
 /** `all` has the parts, and then "end" or the reason of the error. */
