@@ -54,7 +54,7 @@ export type Asked =
   | { readonly verb: "finish"; readonly request: FinishRequest; readonly notAfter: number }
   | { readonly verb: "refuse"; readonly part: Part }
   | { readonly verb: "leaveFlight"; readonly part: Part; readonly buriedUntil: number }
-  | { readonly verb: "fetch" | "cancel"; readonly part: Part }
+  | { readonly verb: "fetch" | "cancel" | "relay"; readonly part: Part }
   | { readonly verb: "confirm"; readonly items: ReadonlyArray<Part> }
   | { readonly verb: "readCached" | "inspectFlight"; readonly id: string }
   | { readonly verb: "forget"; readonly id: string }
@@ -230,6 +230,7 @@ const parsers = {
   }),
   fetchCached: ([key]) => ({ verb: "readCached", id: parseKey(key!).key }),
   lookFlight: ([key]) => ({ verb: "inspectFlight", id: parseKey(key!).key }),
+  relay: (keys, args) => ({ verb: "relay", part: partOf(keys, args) }),
   dropKept: ([key]) => ({ verb: "forget", id: parseKey(key!).key })
 } satisfies Record<string, Parser>
 

@@ -58,6 +58,8 @@ export class Host {
   private readonly onDefect = (defect: unknown): void => {
     // A job's defect is expected: it propagates to the job's callers.
     if (/^Error: run \d/.test(String(defect))) return
+    // The streams of Effect 3 carry a typed error as a defect for a part of its way.
+    if (Object(defect)._tag === "ChannelException") return
     this.world.violate("no defect", `${this.name}: ${defect instanceof Error ? defect.stack : String(defect)}`)
   }
 

@@ -18,7 +18,9 @@ import type {
   FlightStore,
   JoinAnswer,
   JoinRequest,
-  Outcome
+  Outcome,
+  Relayed,
+  RelayRequest
 } from "../../../src/internal/port/flightStore.js"
 import { Inbox } from "../../../src/internal/port/inbox.js"
 import type { Gone } from "../../../src/internal/port/store.js"
@@ -41,6 +43,7 @@ export const setup = Effect.gen(function*() {
   const leave = verb<Part, void>()
   const fetch = verb<Part, Outcome | Gone>()
   const confirm = verb<ReadonlyArray<Part>, void>()
+  const relay = verb<RelayRequest, Relayed>()
   let ahead = 0
   const store: FlightStore = {
     inbox,
@@ -56,7 +59,7 @@ export const setup = Effect.gen(function*() {
     leave: leave.call,
     fetch: fetch.call,
     readCached: () => Effect.die("not used here"),
-    relay: () => Effect.die("not used here"),
+    relay: relay.call,
     forget: () => Effect.die("not used here"),
     cancel: () => Effect.die("not used here"),
     inspect: () => Effect.die("not used here"),
@@ -78,7 +81,7 @@ export const setup = Effect.gen(function*() {
     toPublicError: (error) => error
   })
   yield* Effect.addFinalizer(() =>
-    Effect.sync(() => [join, refresh, finish, refuse, leave, fetch, confirm].forEach((verb) => verb.hangUp()))
+    Effect.sync(() => [join, refresh, finish, refuse, leave, fetch, confirm, relay].forEach((verb) => verb.hangUp()))
   )
   /** Sends a message, and lets it arrive. */
   const send = (event: FlightEvent) => Effect.andThen(Effect.sync(() => inbox.offer(event)), settleFibers)
@@ -87,8 +90,9 @@ export const setup = Effect.gen(function*() {
   const start = Edition.starter<never>(yield* Effect.withFiber<Edition.AnyFiber>((fiber) => Effect.succeed(fiber)))
   /** A caller whose job ends when the test says so. */
   const call = (
-    { alone, cleanup = Effect.void, id = "id", onLeave = () => {}, yieldsFirst = false, ...terms }:
+    { alone, cleanup = Effect.void, id = "id", onLeave = () => {}, viewer, yieldsFirst = false, ...terms }:
       & Partial<CallerTerms>
+      & Pick<Caller, "viewer">
       & {
         readonly cleanup?: Effect.Effect<void>
         readonly alone?: boolean
@@ -116,6 +120,7 @@ export const setup = Effect.gen(function*() {
         arrivedAt: flights.now(),
         number: ++flights.calls,
         onLeave,
+        viewer,
         startJob: ({ onResult, onStart }) => {
           started++
           const fiber = start(Effect.map(job, onResult))
@@ -148,7 +153,7 @@ export const setup = Effect.gen(function*() {
           )
       }
     })
-  return { flights, join, refresh, finish, refuse, leave, fetch, confirm, send, call, clock, connection }
+  return { flights, join, refresh, finish, refuse, leave, fetch, confirm, relay, send, call, clock, connection }
 })
 
 export const accepted = { _tag: "Accepted" } as const

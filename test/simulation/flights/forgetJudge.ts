@@ -16,10 +16,30 @@ export class ForgetJudge {
     this.returned.push({ id, calledAt, returnedAt: this.world.now })
   }
 
-  onTold(asker: Asker, run: Run): void {
+  /** When the last `forget` was called that had returned before the caller came. */
+  private calledAtFor(asker: Asker): number | undefined {
     const before = this.returned.filter(({ id, returnedAt }) => id === asker.id && returnedAt < asker.arrivedAt)
-    if (before.length === 0) return
-    const calledAt = Math.max(...before.map((forget) => forget.calledAt))
+    return before.length === 0 ? undefined : Math.max(...before.map((forget) => forget.calledAt))
+  }
+
+  /** A viewer has got a part, which one of these runs has produced. */
+  onShown(asker: Asker, runs: ReadonlyArray<Run>): void {
+    const calledAt = this.calledAtFor(asker)
+    if (calledAt === undefined) return
+    if (runs.some((run) => run.beganAt >= calledAt)) return this.world.count("parts from after a forget")
+    // A run with a lease is without Redis only once its finish has failed.
+    if (runs.some((run) => (run.token === undefined || run.endedAt !== undefined) && limitFor(asker, run))) {
+      return this.world.count("parts from before a forget, without Redis")
+    }
+    this.world.violate(
+      "R91: a viewer after forget sees no part of the forgotten run",
+      `${asker.process.name} asked at ${asker.arrivedAt}, and saw run ${runs.at(-1)?.name} from before ${calledAt}`
+    )
+  }
+
+  onTold(asker: Asker, run: Run): void {
+    const calledAt = this.calledAtFor(asker)
+    if (calledAt === undefined) return
     if (run.isPrivate) this.world.count("private outcomes after a forget")
     if (run.beganAt >= calledAt) return this.world.count("outcomes from after a forget")
     const limit = limitFor(asker, run)

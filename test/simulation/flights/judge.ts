@@ -29,6 +29,7 @@ import { hasReached, isOverdue, LimitJudge } from "./limitJudge.js"
 import { PrivateJudge } from "./privateJudge.js"
 import { ProgressJudge } from "./progressJudge.js"
 import { RetentionJudge } from "./retentionJudge.js"
+import { ViewJudge } from "./viewJudge.js"
 
 const noSharedClosing = "R78: no outcome that reaches another process or the cache stems from a closing"
 
@@ -168,6 +169,7 @@ export class FlightJudge {
 
   readonly forgets: ForgetJudge
   readonly cancels: CancelJudge
+  readonly views: ViewJudge
   readonly cache: CacheJudge
   readonly limits: LimitJudge
   readonly privates: PrivateJudge
@@ -177,6 +179,7 @@ export class FlightJudge {
   constructor(readonly world: World) {
     this.forgets = new ForgetJudge(world)
     this.cancels = new CancelJudge(world)
+    this.views = new ViewJudge(world)
     this.cache = new CacheJudge(world)
     this.limits = new LimitJudge(world)
     this.privates = new PrivateJudge(world)

@@ -22,6 +22,8 @@ export interface FlightProfile {
   readonly forgets: number
   /** The probability that it calls `cancel` instead, if its version has that. */
   readonly cancels: number
+  /** The probability that a caller uses `fanoutStream`, if its version has that. */
+  readonly views: number
   /** Jobs also run when the server is unavailable. */
   readonly runsAlone: boolean
   /** The probabilities that a caller sets `maxRun`, and `accept`. */
@@ -67,6 +69,7 @@ export const profileOf = (random: Random): FlightProfile => ({
   rejectsAll: random.pick([0.5, 0.9]),
   lateFinishes: random.pick([0, 0.1, 0.4]),
   cancels: 0,
+  views: 0,
   localErrors: 0,
   nests: 0,
   blocks: 0,

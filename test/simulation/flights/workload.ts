@@ -19,13 +19,13 @@ import type { Limits, Refresh } from "./limitJudge.js"
 import type { FlightProfile } from "./profile.js"
 import { keepOf, limitOf } from "./profile.js"
 import { push, pushId } from "./pushes.js"
+import type { Produce, Said } from "./streams.js"
+import { listOf, saidOf, view } from "./streams.js"
 
 /** How late a caller can receive its result. Allows for late timers and the work queued behind them. */
 const slackMillis = 400
 /** Like `Effect.never`, but without a real timer. */
 const endless = Effect.callback<never>(() => {})
-
-type Said = { readonly run: string; readonly pad?: string }
 
 export class FlightCaller {
   /** The last result that a caller of this process got, by id. */
@@ -99,15 +99,22 @@ export class FlightCaller {
       }
     }
     const cachedMillis = (isFailure: boolean) => declines ? 0 : isFailure ? acceptsFailure ? keep : 0 : keep + stale
-    const job = this.job(asker, number, ttl, keep > 0, cachedMillis, () => ({ maxRunMillis, refresh }))
-    asker.job = job
-    const asked = this.service.fanout(id, job, {
+    const jobOf = this.job(asker, number, ttl, keep > 0, cachedMillis, () => ({ maxRunMillis, refresh }))
+    const fanout = (produce: Produce | undefined, options: object) => {
+      const job = jobOf(produce)
+      asker.job = job
+      return this.service.fanout(id, job, options)
+    }
+    const options = {
       ...{ ttl, stale, linger, onBackendError: runsAlone ? "run" : "fail" },
       ...limit,
       ...localErrors && { localErrors },
       ...hasAccept && { accept: this.accept(asker, () => onResult(false)) },
       keep: acceptsFailure ? () => declines ? undefined : keep : keep
-    })
+    }
+    const asked = process.library === present && this.does(profile.views)
+      ? view(world, asker, options, fanout)
+      : fanout(profile.views > 0 ? listOf(world) : undefined, options)
     const timely = timeout === Infinity
       ? Effect.asSome(asked)
       // On Effect 3, a timeout alone cannot end a call inside an uninterruptible job.
@@ -147,10 +154,11 @@ export class FlightCaller {
   }
 
   /** Rejects the last result, like a token that an API has refused, or else every result. */
-  private accept(asker: Asker, onAsked: () => void): (result: Said) => boolean {
+  private accept(asker: Asker, onAsked: () => void): (result: unknown) => boolean {
     const { flights, random } = this.world
     const [rejected, rejectsAll] = [this.last.get(asker.id), random.chance(this.profile.rejectsAll)]
-    return ({ run }) => {
+    return (result) => {
+      const { run } = saidOf(result)
       const isAccepted = !rejectsAll && run !== rejected
       onAsked()
       flights.onVerdict(asker, run, isAccepted)
@@ -169,9 +177,9 @@ export class FlightCaller {
   }
 
   /** The text that names the run, if a job produced the result. */
-  private toldOf(exit: Exit.Exit<Option.Option<Said>, unknown>, asker: Asker): string | undefined {
+  private toldOf(exit: Exit.Exit<Option.Option<unknown>, unknown>, asker: Asker): string | undefined {
     const { member: { process }, world } = this
-    if (Exit.isSuccess(exit)) return Option.getOrUndefined(exit.value)?.run
+    if (Exit.isSuccess(exit)) return Option.getOrUndefined(Option.map(exit.value, saidOf))?.run
     const error: any = Cause.squash(exit.cause)
     const text = String(error?.run ?? error?.message)
     if (/run \d+/.test(text)) return text
@@ -184,7 +192,7 @@ export class FlightCaller {
     if (isUnencoded) world.flights.privates.onToldUnencoded(asker, world.flights.runs)
     const isFine = isInterrupted || isUnencoded ||
       (error?._tag === "BackendError" && (!asker.runsAlone || this.flights.closed)) ||
-      (error?._tag === "FanoutError" && error.reason === "Refused")
+      (error?._tag === "FanoutError" && ["Refused", "Restarted"].includes(error.reason))
     if (!isFine) world.violate("no defect", `${process.name}: ${String(exit.cause)}`)
     return undefined
   }
@@ -196,7 +204,7 @@ export class FlightCaller {
     hasKeep: boolean,
     cachedMillis: (isFailure: boolean) => number,
     limits: () => Limits
-  ): Effect.Effect<Said, Said> {
+  ): (produce: Produce | undefined) => Effect.Effect<unknown, unknown> {
     const { profile, world } = this
     const { random } = world
     const { id, localErrors } = asker
@@ -223,7 +231,7 @@ export class FlightCaller {
         : isSlow
         ? Effect.onInterrupt(work, () => this.sleep(ttl * random.pick([0.5, 2])))
         : work
-    return Effect.withFiber((fiber) => {
+    return (produce) => Effect.withFiber((fiber) => {
       // A refresh can hang in any world, because it has a limit of its own.
       const hangs = limits().refresh?.isCertain === true && random.chance(0.3)
       const privateFlight = localErrors ? this.privateFlightOf(fiber) : undefined
@@ -231,22 +239,29 @@ export class FlightCaller {
       const run = world.flights.onBegin(this.member.process, id, isAlone, limits(), privateFlight)
       run.hasKeep = hasKeep
       world.flights.cancels.onBegin(asker, run)
+      const said = { run: `run ${run.name}`, pad }
       const endBy = (way: string): Effect.Effect<Said, Said> => {
         run.isFailure = way === "failure" || way === "defect"
         const staysHere = run.isPrivate || (localErrors && run.isFailure)
         run.cachedMillis = way === "defect" || staysHere ? 0 : cachedMillis(run.isFailure)
-        const name = { run: `run ${run.name}` }
+        const name = { run: said.run }
         run.isUnencodable = localErrors === true && way === "failure" && random.chance(0.5)
         if (way !== "failure") {
           return way === "defect"
             ? Effect.die(new Error(name.run))
-            : Effect.succeed({ ...name, pad })
+            : Effect.succeed(said)
         }
         const error = run.error = run.isUnencodable ? { ...name, handle: new WeakMap() } : name
         return Effect.fail(error)
       }
+      const own = () => {
+        // The judges need to know from the start how the run will end.
+        const end = endBy(way)
+        if (hangs || produce === undefined) return Effect.andThen(hangs ? endless : stoppable(wait), end)
+        return Effect.flatMap(stoppable(produce(run, wait, said)), (result) => Effect.as(end, result))
+      }
       const work = hangs || inner === undefined
-        ? Effect.andThen(hangs ? endless : stoppable(wait), endBy(way))
+        ? own()
         : stoppable(Effect.matchCauseEffect(Effect.suspend(() => this.call(inner, run)), {
           onSuccess: () => endBy(way),
           // Without a fallback the job fails too, but with an error that names its own run.

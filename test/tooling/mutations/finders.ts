@@ -103,6 +103,7 @@ const suitesOfTypeScript: ReadonlyArray<readonly [source: RegExp, ...suites: Rea
     "test/system/faults/connecting.test.ts",
     "test/system/servers/clientLimits.test.ts"
   ],
+  [/\/flight\/preview\./, "test/internal/flight/preview.test.ts"],
   [/\/cron\//, "test/api/cron"],
   [/\/(lease|promise)\//, "test/api/lifetime", "test/simulation/simulation.test.ts"],
   [/./, "test/simulation/simulation.test.ts"]

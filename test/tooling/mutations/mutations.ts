@@ -461,6 +461,20 @@ export const mutations: ReadonlyArray<Mutation> = [
     ["a stranger at the address of a node gets commands", "R69", "onlyMembers(this.cluster, connection)", "connection"]
   ]),
   {
+    name: "a viewer splices two runs",
+    rule: "G121",
+    file: "src/internal/api/fanout/viewer.ts",
+    find: "commonLength(this.given, latest) <",
+    replace: "Infinity <"
+  },
+  {
+    name: "a follower shows its parts before Redis has named the leader",
+    rule: "R91",
+    file: "src/internal/flight/preview.ts",
+    find: "const admitted = this.admissible(flight.callers.keys())",
+    replace: "const admitted = this.admissible(flight.callers.keys())\n    this.add(admitted)"
+  },
+  {
     name: "the error of a disposer hides an outage",
     rule: "R72",
     file: "src/internal/cron/rules/outages.ts",
