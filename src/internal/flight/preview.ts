@@ -63,12 +63,13 @@ export class Preview {
   onRelayed(sender: string, body: string): void {
     const [head, ...page] = body.split("\n")
     const index = Number(head)
+    if (!Number.isSafeInteger(index) || index < 0) return
     if (page.length === 0) {
       this.followers.set(sender, index)
       return this.sendPages()
     }
     // After a gap, or from a new leader.
-    if (sender !== this.run || !(index <= this.parts.length)) return this.ask()
+    if (sender !== this.run || index > this.parts.length) return this.ask()
     for (const part of page.slice(this.parts.length - index)) this.parts.push(part)
     this.show()
   }
@@ -76,7 +77,7 @@ export class Preview {
   /** A part that is longer than a page, and all after it, come only with the outcome. */
   sendPages(): void {
     const { flight, followers, parts } = this
-    if (flight.job === undefined) return
+    if (flight.job === undefined || followers.size === 0) return
     for (const [from, group] of Map.groupBy(followers.keys(), (follower) => followers.get(follower) ?? 0)) {
       let [to, length] = [from, 0]
       while ((length += 1 + (parts[to]?.length ?? Infinity)) <= relayedLengthMax) to++

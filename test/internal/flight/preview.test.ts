@@ -1,6 +1,9 @@
 /** Which parts the viewers of a following process see. The simulation seldom replaces a run between two of its refreshes. */
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import type { FlightState } from "../../../src/internal/flight/flightMachine.js"
+import { Preview } from "../../../src/internal/flight/preview.js"
+import type { FlightStore } from "../../../src/internal/port/flightStore.js"
 import { settleFibers } from "../lease/fakeStore.js"
 import { follows, setup } from "./fakeFlights.js"
 
@@ -27,3 +30,13 @@ it.effect("R91: A new viewer of a follower sees no part until Redis has named th
     yield* hearFrom("new leader", "fresh")
     assert.deepStrictEqual([...second], ["fresh"])
   }))
+
+it("R91: A leader sends no page for a malformed index", () => {
+    const relayed: Array<string> = []
+    const store = { relay: ({ body }: { body: string }) => (relayed.push(body), Effect.never) } as unknown as FlightStore
+    const flight = { id: "id", callers: new Map(), state: { _tag: "Leading", token: "leader" } as FlightState, job: {} }
+    const preview = new Preview({ store, subscribed: true, fork: () => {} }, flight)
+    preview.record()("part")
+    for (const index of ["many", "-1", "0.5", "0"]) preview.onRelayed("follower", index)
+    assert.deepStrictEqual(relayed, ["0\npart"])
+})
