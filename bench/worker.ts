@@ -122,19 +122,21 @@ const stream = async (work: StreamWork, index: number): Promise<Report> => {
       if (intervalMillis > 0) await sleep(intervalMillis)
     }
   }
-  await Promise.all(indices(viewers[index] ?? 0).map(async (viewer) => {
-    let count = 0
-    const onText = (text: string) => {
-      for (const line of text.split("\n").slice(0, -1)) {
-        const [part, madeAt] = line.split(" ")
-        if (Number(part) !== count++) throw new Error("a part came out of order")
-        report.callMillis.push((monotonicMicros() - Number(madeAt)) / 1000)
+  await Promise.all(
+    indices(viewers[index] ?? 0).map(async (viewer) => {
+      let count = 0
+      const onText = (text: string) => {
+        for (const line of text.split("\n").slice(0, -1)) {
+          const [part, madeAt] = line.split(" ")
+          if (Number(part) !== count++) throw new Error("a part came out of order")
+          report.callMillis.push((monotonicMicros() - Number(madeAt)) / 1000)
+        }
       }
-    }
-    if (index + viewer > 0) await sleep(waitMillis / 2)
-    await can(session.view)({ id, isKept, source, onText })
-    if (count === parts) report.landed++
-  }))
+      if (index + viewer > 0) await sleep(waitMillis / 2)
+      await can(session.view)({ id, isKept, source, onText })
+      if (count === parts) report.landed++
+    })
+  )
   return report
 }
 

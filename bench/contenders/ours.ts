@@ -50,7 +50,11 @@ export const openOn = async (layer: DlockLayer): Promise<Session> => {
       return fiberEach(fork, ids.flatMap((id) => Array.from({ length: callers }, () => ask(id))))
     },
     view: ({ id, isKept, onText, source }) => {
-      const parts = Dlock.fanoutStream(id, Stream.suspend(() => Stream.fromAsyncIterable(source(), String)), keepIf(isKept))
+      const parts = Dlock.fanoutStream(
+        id,
+        Stream.suspend(() => Stream.fromAsyncIterable(source(), String)),
+        keepIf(isKept)
+      )
       return runtime.runPromise(Stream.runForEach(parts, (part) => Effect.sync(() => onText(part))))
     },
     calls: {

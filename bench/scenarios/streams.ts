@@ -64,6 +64,10 @@ export const streams: ReadonlyArray<Scenario> = [
     notes: `The source pauses for ${live.intervalMillis} ms after each part, and all viewers come before the first.`
   },
   timed("20,000 parts without a pause, with one viewer", long),
-  timed("20,000 parts without a pause, with a viewer in each of 2 processes", { ...long, viewers: [1, 1], waitMillis: 200 }),
+  timed("20,000 parts without a pause, with a viewer in each of 2 processes", {
+    ...long,
+    viewers: [1, 1],
+    waitMillis: 200
+  }),
   timed("a cache hit of 20,000 parts", { ...long, isKept: true })
 ]

@@ -14,7 +14,11 @@ export const makeFeed = Effect.map(Queue.unbounded<string>(), (queue) => ({
 }))
 
 /** `all` has the parts, and then "end" or the reason of the error. */
-export const watch = (dlock: Dlock.Service, source: Stream.Stream<string>, options?: { readonly ttl: Duration.Input }) =>
+export const watch = (
+  dlock: Dlock.Service,
+  source: Stream.Stream<string>,
+  options?: { readonly ttl: Duration.Input }
+) =>
   Effect.gen(function*() {
     const parts: Array<string> = []
     const fiber = yield* dlock.fanoutStream("id", source, options).pipe(

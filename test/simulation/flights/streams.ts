@@ -30,11 +30,14 @@ const sourceOf = (world: World, ...[run, wait, said]: Parameters<Produce>): Stre
   const texts = Array.from({ length }, (_, i) => i < repeated ? `part ${i}` : `part ${run.name}.${i}`)
   const waitsAt = random.index(length + 1)
   const parts: ReadonlyArray<Part> = [...texts, said]
-  return Stream.flatMap(Stream.fromIterable(parts.entries()), ([i, part]) =>
-    Stream.fromEffect(Effect.map(i === waitsAt ? wait : pause, () => {
-      world.flights.views.onProduced(run, textOf(part))
-      return part
-    })))
+  return Stream.flatMap(
+    Stream.fromIterable(parts.entries()),
+    ([i, part]) =>
+      Stream.fromEffect(Effect.map(i === waitsAt ? wait : pause, () => {
+        world.flights.views.onProduced(run, textOf(part))
+        return part
+      }))
+  )
 }
 
 export const listOf = (world: World): Produce => (...given) =>

@@ -58,7 +58,10 @@ export class FlightCaller {
     const anyId = () => random.chance(0.2) ? pushId : `f${random.index(profile.ids)}`
     if (random.chance(profile.forgets)) return this.forget(anyId())
     if (process.library === present && this.does(profile.cancels)) {
-      return Effect.catch(Effect.asVoid(this.service.cancel(anyId())), () => Effect.sync(() => world.count("cancels that failed")))
+      return Effect.catch(
+        Effect.asVoid(this.service.cancel(anyId())),
+        () => Effect.sync(() => world.count("cancels that failed"))
+      )
     }
     if (random.chance(0.15)) return push(world, process, this.service, profile, this.ageSlackMillis)
     return Effect.asVoid(Effect.exit(this.call(random.index(profile.ids))))
@@ -231,47 +234,48 @@ export class FlightCaller {
         : isSlow
         ? Effect.onInterrupt(work, () => this.sleep(ttl * random.pick([0.5, 2])))
         : work
-    return (produce) => Effect.withFiber((fiber) => {
-      // A refresh can hang in any world, because it has a limit of its own.
-      const hangs = limits().refresh?.isCertain === true && random.chance(0.3)
-      const privateFlight = localErrors ? this.privateFlightOf(fiber) : undefined
-      const isAlone = privateFlight !== undefined || this.flights.open.get(id)?.state._tag === "Alone"
-      const run = world.flights.onBegin(this.member.process, id, isAlone, limits(), privateFlight)
-      run.hasKeep = hasKeep
-      world.flights.cancels.onBegin(asker, run)
-      const said = { run: `run ${run.name}`, pad }
-      const endBy = (way: string): Effect.Effect<Said, Said> => {
-        run.isFailure = way === "failure" || way === "defect"
-        const staysHere = run.isPrivate || (localErrors && run.isFailure)
-        run.cachedMillis = way === "defect" || staysHere ? 0 : cachedMillis(run.isFailure)
-        const name = { run: said.run }
-        run.isUnencodable = localErrors === true && way === "failure" && random.chance(0.5)
-        if (way !== "failure") {
-          return way === "defect"
-            ? Effect.die(new Error(name.run))
-            : Effect.succeed(said)
-        }
-        const error = run.error = run.isUnencodable ? { ...name, handle: new WeakMap() } : name
-        return Effect.fail(error)
-      }
-      const own = () => {
-        // The judges need to know from the start how the run will end.
-        const end = endBy(way)
-        if (hangs || produce === undefined) return Effect.andThen(hangs ? endless : stoppable(wait), end)
-        return Effect.flatMap(stoppable(produce(run, wait, said)), (result) => Effect.as(end, result))
-      }
-      const work = hangs || inner === undefined
-        ? own()
-        : stoppable(Effect.matchCauseEffect(Effect.suspend(() => this.call(inner, run)), {
-          onSuccess: () => endBy(way),
-          // Without a fallback the job fails too, but with an error that names its own run.
-          onFailure: () => {
-            world.count(`failed nested calls ${hasFallback ? "with" : "without"} a fallback`)
-            return endBy(hasFallback ? "success" : "failure")
+    return (produce) =>
+      Effect.withFiber((fiber) => {
+        // A refresh can hang in any world, because it has a limit of its own.
+        const hangs = limits().refresh?.isCertain === true && random.chance(0.3)
+        const privateFlight = localErrors ? this.privateFlightOf(fiber) : undefined
+        const isAlone = privateFlight !== undefined || this.flights.open.get(id)?.state._tag === "Alone"
+        const run = world.flights.onBegin(this.member.process, id, isAlone, limits(), privateFlight)
+        run.hasKeep = hasKeep
+        world.flights.cancels.onBegin(asker, run)
+        const said = { run: `run ${run.name}`, pad }
+        const endBy = (way: string): Effect.Effect<Said, Said> => {
+          run.isFailure = way === "failure" || way === "defect"
+          const staysHere = run.isPrivate || (localErrors && run.isFailure)
+          run.cachedMillis = way === "defect" || staysHere ? 0 : cachedMillis(run.isFailure)
+          const name = { run: said.run }
+          run.isUnencodable = localErrors === true && way === "failure" && random.chance(0.5)
+          if (way !== "failure") {
+            return way === "defect"
+              ? Effect.die(new Error(name.run))
+              : Effect.succeed(said)
           }
-        }))
-      return Effect.ensuring(work, Effect.sync(() => this.onEnd(run)))
-    })
+          const error = run.error = run.isUnencodable ? { ...name, handle: new WeakMap() } : name
+          return Effect.fail(error)
+        }
+        const own = () => {
+          // The judges need to know from the start how the run will end.
+          const end = endBy(way)
+          if (hangs || produce === undefined) return Effect.andThen(hangs ? endless : stoppable(wait), end)
+          return Effect.flatMap(stoppable(produce(run, wait, said)), (result) => Effect.as(end, result))
+        }
+        const work = hangs || inner === undefined
+          ? own()
+          : stoppable(Effect.matchCauseEffect(Effect.suspend(() => this.call(inner, run)), {
+            onSuccess: () => endBy(way),
+            // Without a fallback the job fails too, but with an error that names its own run.
+            onFailure: () => {
+              world.count(`failed nested calls ${hasFallback ? "with" : "without"} a fallback`)
+              return endBy(hasFallback ? "success" : "failure")
+            }
+          }))
+        return Effect.ensuring(work, Effect.sync(() => this.onEnd(run)))
+      })
   }
 
   /** Worlds without such jobs draw no number, and keep their traces. */

@@ -580,73 +580,91 @@ export const suite = (name: string, make: Backend["make"], { elapse, theorem }: 
         }
       }))
 
-    theorem("R90: `cancel` gives the leader and the followers one outcome, and the next token leads", () =>
-      Effect.gen(function*() {
-        const { a, b, c } = yield* world(make)
-        leads(yield* a.join("A"))
-        follows(yield* b.join("B"))
-        assert.isTrue(yield* c.cancel("X"))
-        for (const [client, token] of [[a, "A"], [b, "B"]] as const) {
-          assert.deepStrictEqual((yield* client.events).map(outcome), ["cancelled"])
-          assert.strictEqual(outcome(yield* client.refresh(token)), "cancelled")
-        }
-        assert.isFalse(yield* c.cancel("Y"))
-        assert.strictEqual(leads(yield* c.join("C")).followers, 0)
-        assert.deepInclude(yield* a.answerToFinish("A", "x", { keep: long }), { _tag: "Outcome", payload: "cancelled" })
-        assert.strictEqual(outcome(yield* b.join("B2", { replaces: "B" })), "cancelled")
-        gone(yield* c.readCached({ failure: true }))
-        assert.strictEqual(leads(yield* c.refresh("C")).followers, 0)
-      }))
+    theorem(
+      "R90: `cancel` gives the leader and the followers one outcome, and the next token leads",
+      () =>
+        Effect.gen(function*() {
+          const { a, b, c } = yield* world(make)
+          leads(yield* a.join("A"))
+          follows(yield* b.join("B"))
+          assert.isTrue(yield* c.cancel("X"))
+          for (const [client, token] of [[a, "A"], [b, "B"]] as const) {
+            assert.deepStrictEqual((yield* client.events).map(outcome), ["cancelled"])
+            assert.strictEqual(outcome(yield* client.refresh(token)), "cancelled")
+          }
+          assert.isFalse(yield* c.cancel("Y"))
+          assert.strictEqual(leads(yield* c.join("C")).followers, 0)
+          assert.deepInclude(yield* a.answerToFinish("A", "x", { keep: long }), {
+            _tag: "Outcome",
+            payload: "cancelled"
+          })
+          assert.strictEqual(outcome(yield* b.join("B2", { replaces: "B" })), "cancelled")
+          gone(yield* c.readCached({ failure: true }))
+          assert.strictEqual(leads(yield* c.refresh("C")).followers, 0)
+        })
+    )
 
-    theorem("R90: `cancel` reaches a follower that has taken over, and followers without a leader", () =>
-      Effect.gen(function*() {
-        const { a, b, c } = yield* world(make)
-        for (const n of [1, 2]) {
-          leads(yield* a.join(`A${n}`))
-          follows(yield* b.join(`B${n}`))
-          yield* a.leave(`A${n}`)
-          yield* b.events
-          if (n === 1) leads(yield* b.refresh("B1"))
-          assert.isTrue(yield* c.cancel(`X${n}`))
-          assert.deepStrictEqual((yield* b.events).map(outcome), ["cancelled"])
-          assert.isEmpty(yield* a.events)
-        }
-      }))
+    theorem(
+      "R90: `cancel` reaches a follower that has taken over, and followers without a leader",
+      () =>
+        Effect.gen(function*() {
+          const { a, b, c } = yield* world(make)
+          for (const n of [1, 2]) {
+            leads(yield* a.join(`A${n}`))
+            follows(yield* b.join(`B${n}`))
+            yield* a.leave(`A${n}`)
+            yield* b.events
+            if (n === 1) leads(yield* b.refresh("B1"))
+            assert.isTrue(yield* c.cancel(`X${n}`))
+            assert.deepStrictEqual((yield* b.events).map(outcome), ["cancelled"])
+            assert.isEmpty(yield* a.events)
+          }
+        })
+    )
 
-    theorem("R90: A copy of `cancel` has the same answer and spares a later run, also if it found none", () =>
-      Effect.gen(function*() {
-        const { a, b } = yield* world(make)
-        assert.isFalse(yield* b.cancel("X"))
-        leads(yield* a.join("A"))
-        assert.isFalse(yield* b.cancel("X"))
-        leads(yield* a.refresh("A"))
-        assert.isTrue(yield* b.cancel("Y"))
-        leads(yield* a.join("A2"))
-        assert.isTrue(yield* b.cancel("Y"))
-        leads(yield* a.refresh("A2"))
-      }))
+    theorem(
+      "R90: A copy of `cancel` has the same answer and spares a later run, also if it found none",
+      () =>
+        Effect.gen(function*() {
+          const { a, b } = yield* world(make)
+          assert.isFalse(yield* b.cancel("X"))
+          leads(yield* a.join("A"))
+          assert.isFalse(yield* b.cancel("X"))
+          leads(yield* a.refresh("A"))
+          assert.isTrue(yield* b.cancel("Y"))
+          leads(yield* a.join("A2"))
+          assert.isTrue(yield* b.cancel("Y"))
+          leads(yield* a.refresh("A2"))
+        })
+    )
 
-    theorem("R90: A token that had expired learns of a cancellation until a new one joins", () =>
-      Effect.gen(function*() {
-        const { a, b, c } = yield* world(make)
-        leads(yield* a.join("A"))
-        follows(yield* b.join("B", { ttl: short }))
-        yield* elapse(pastShort)
-        assert.isTrue(yield* c.cancel("X"))
-        gone(yield* b.refresh("B"))
-        assert.strictEqual(outcome(yield* b.join("B2", { replaces: "B" })), "cancelled")
-        leads(yield* c.join("C"))
-        follows(yield* b.join("B3", { replaces: "B" }))
-      }))
+    theorem(
+      "R90: A token that had expired learns of a cancellation until a new one joins",
+      () =>
+        Effect.gen(function*() {
+          const { a, b, c } = yield* world(make)
+          leads(yield* a.join("A"))
+          follows(yield* b.join("B", { ttl: short }))
+          yield* elapse(pastShort)
+          assert.isTrue(yield* c.cancel("X"))
+          gone(yield* b.refresh("B"))
+          assert.strictEqual(outcome(yield* b.join("B2", { replaces: "B" })), "cancelled")
+          leads(yield* c.join("C"))
+          follows(yield* b.join("B3", { replaces: "B" }))
+        })
+    )
 
-    theorem("R32, R90: A join does not get the ordinary outcome of the token that it replaces", () =>
-      Effect.gen(function*() {
-        const { a, b } = yield* world(make)
-        yield* a.join("A")
-        yield* b.join("B")
-        yield* a.finish("A", "outdated")
-        leads(yield* b.join("B2", { replaces: "B" }))
-      }))
+    theorem(
+      "R32, R90: A join does not get the ordinary outcome of the token that it replaces",
+      () =>
+        Effect.gen(function*() {
+          const { a, b } = yield* world(make)
+          yield* a.join("A")
+          yield* b.join("B")
+          yield* a.finish("A", "outdated")
+          leads(yield* b.join("B2", { replaces: "B" }))
+        })
+    )
 
     theorem("R90: `cancel` leaves the cache alone, and its outcome follows no `forget`", () =>
       Effect.gen(function*() {
@@ -663,43 +681,52 @@ export const suite = (name: string, make: Backend["make"], { elapse, theorem }: 
         assert.deepStrictEqual((yield* b.events).map(outcome), ["cancelled"])
       }))
 
-    theorem("R91: `relay` passes a text from the leader to the followers that it names, and back", () =>
-      Effect.gen(function*() {
-        const { a, b, c } = yield* world(make)
-        yield* Effect.all([a.join("A"), b.join("B"), c.join("C"), c.join("D")])
-        assert.deepStrictEqual(yield* a.relay("A", ["B", "X", "C"]), { leader: "", gone: ["X"] })
-        assert.deepStrictEqual([yield* b.events, yield* c.events], [[relayed("A", "B")], [relayed("A", "C")]])
-        assert.deepStrictEqual(yield* b.relay("B", []), { leader: "A", gone: [] })
-        assert.deepStrictEqual(yield* b.relay("B", ["A"]), { leader: "A", gone: [] })
-        assert.deepStrictEqual(yield* a.events, [relayed("B", "A")])
-      }))
+    theorem(
+      "R91: `relay` passes a text from the leader to the followers that it names, and back",
+      () =>
+        Effect.gen(function*() {
+          const { a, b, c } = yield* world(make)
+          yield* Effect.all([a.join("A"), b.join("B"), c.join("C"), c.join("D")])
+          assert.deepStrictEqual(yield* a.relay("A", ["B", "X", "C"]), { leader: "", gone: ["X"] })
+          assert.deepStrictEqual([yield* b.events, yield* c.events], [[relayed("A", "B")], [relayed("A", "C")]])
+          assert.deepStrictEqual(yield* b.relay("B", []), { leader: "A", gone: [] })
+          assert.deepStrictEqual(yield* b.relay("B", ["A"]), { leader: "A", gone: [] })
+          assert.deepStrictEqual(yield* a.events, [relayed("B", "A")])
+        })
+    )
 
-    theorem("R19, R91: `relay` connects nobody else, and names the leader only to a follower", () =>
-      Effect.gen(function*() {
-        const { a, b, c } = yield* world(make)
-        assert.deepStrictEqual(yield* a.relay("X", ["Y"]), { leader: "", gone: ["Y"] })
-        yield* Effect.all([a.join("A"), b.join("B"), c.join("C"), c.join("D"), c.leave("D")])
-        assert.deepStrictEqual(yield* a.relay("A", ["A", "D"]), { leader: "", gone: ["A", "D"] })
-        assert.deepStrictEqual(yield* b.relay("B", ["B", "C"]), { leader: "A", gone: ["B", "C"] })
-        for (const token of ["X", "D"]) {
-          assert.deepStrictEqual(yield* c.relay(token, ["A", "B"]), { leader: "", gone: ["A", "B"] })
-        }
-        for (const client of [a, b, c]) assert.isEmpty(yield* client.events)
-      }))
+    theorem(
+      "R19, R91: `relay` connects nobody else, and names the leader only to a follower",
+      () =>
+        Effect.gen(function*() {
+          const { a, b, c } = yield* world(make)
+          assert.deepStrictEqual(yield* a.relay("X", ["Y"]), { leader: "", gone: ["Y"] })
+          yield* Effect.all([a.join("A"), b.join("B"), c.join("C"), c.join("D"), c.leave("D")])
+          assert.deepStrictEqual(yield* a.relay("A", ["A", "D"]), { leader: "", gone: ["A", "D"] })
+          assert.deepStrictEqual(yield* b.relay("B", ["B", "C"]), { leader: "A", gone: ["B", "C"] })
+          for (const token of ["X", "D"]) {
+            assert.deepStrictEqual(yield* c.relay(token, ["A", "B"]), { leader: "", gone: ["A", "B"] })
+          }
+          for (const client of [a, b, c]) assert.isEmpty(yield* client.events)
+        })
+    )
 
-    theorem("R91: After a takeover, `relay` connects the followers with the new leader only, until the end", () =>
-      Effect.gen(function*() {
-        const { a, b, c } = yield* world(make)
-        yield* Effect.all([a.join("A", { ttl: short }), elapse(pastShort), b.join("B"), c.join("C")])
-        assert.deepStrictEqual(yield* a.relay("A", ["C"]), { leader: "", gone: ["C"] })
-        assert.deepStrictEqual(yield* c.relay("C", ["A"]), { leader: "B", gone: ["A"] })
-        yield* Effect.all([b.leave("B"), c.refresh("C"), a.join("A2"), c.events])
-        assert.deepStrictEqual(yield* a.relay("A2", ["B", "C"]), { leader: "C", gone: ["B"] })
-        assert.deepStrictEqual(yield* c.events, [relayed("A2", "C")])
-        yield* c.finish("C", "x")
-        assert.deepStrictEqual(yield* c.relay("C", ["A2"]), { leader: "", gone: ["A2"] })
-        assert.deepStrictEqual(yield* a.relay("A2", ["C"]), { leader: "", gone: ["C"] })
-      }))
+    theorem(
+      "R91: After a takeover, `relay` connects the followers with the new leader only, until the end",
+      () =>
+        Effect.gen(function*() {
+          const { a, b, c } = yield* world(make)
+          yield* Effect.all([a.join("A", { ttl: short }), elapse(pastShort), b.join("B"), c.join("C")])
+          assert.deepStrictEqual(yield* a.relay("A", ["C"]), { leader: "", gone: ["C"] })
+          assert.deepStrictEqual(yield* c.relay("C", ["A"]), { leader: "B", gone: ["A"] })
+          yield* Effect.all([b.leave("B"), c.refresh("C"), a.join("A2"), c.events])
+          assert.deepStrictEqual(yield* a.relay("A2", ["B", "C"]), { leader: "C", gone: ["B"] })
+          assert.deepStrictEqual(yield* c.events, [relayed("A2", "C")])
+          yield* c.finish("C", "x")
+          assert.deepStrictEqual(yield* c.relay("C", ["A2"]), { leader: "", gone: ["A2"] })
+          assert.deepStrictEqual(yield* a.relay("A2", ["C"]), { leader: "", gone: ["C"] })
+        })
+    )
 
     theorem("R91: A relayed text arrives unchanged, up to the longest", () =>
       Effect.gen(function*() {

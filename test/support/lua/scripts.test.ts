@@ -237,7 +237,12 @@ const step = FastCheck.oneof(
   script(
     2,
     Lua.cancelFlight,
-    FastCheck.record({ flight: one.map(flightKeys), token: FastCheck.constantFrom("X", "Y"), retentionMillis: millis, ahead })
+    FastCheck.record({
+      flight: one.map(flightKeys),
+      token: FastCheck.constantFrom("X", "Y"),
+      retentionMillis: millis,
+      ahead
+    })
       .map((given) => (now: number) => ({ ...given, notAfter: now + given.ahead, payload: "cancelled", inbox: "ear" }))
   ),
   script(

@@ -87,12 +87,14 @@ describe("a flight", () => {
   it("R91: A part costs one command, and one message for each following process with viewers", () =>
     withServices(4, (admin, url, services) =>
       Effect.runPromise(Effect.gen(function*() {
-        const [plain, ...viewing] = yield* Effect.forEach(services, (one) => Effect.promise(() => one.runPromise(Dlock.Dlock)))
+        const [plain, ...viewing] = yield* Effect.forEach(services, (one) =>
+          Effect.promise(() => one.runPromise(Dlock.Dlock)))
         const [{ give, source }, options] = [yield* makeFeed, { ttl: longTtl }]
         yield* give("first")
         const viewers = yield* Effect.forEach(
           viewing,
-          (dlock) => Effect.tap(watch(dlock, source, options), (viewer) => viewer.has(1))
+          (dlock) =>
+            Effect.tap(watch(dlock, source, options), (viewer) => viewer.has(1))
         )
         yield* Effect.forkChild(plain!.fanout("id", Effect.never, options))
         yield* Effect.promise(() => waitFor(async () => await admin.zcard("dlock:flight:{id}:followers") === 3))

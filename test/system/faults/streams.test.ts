@@ -109,9 +109,14 @@ describe("a shared stream", () => {
       const [foreign, malformed] = [[page("nobody", leader), page("__proto__", leader)], [page(leader), page(1, 2)]]
       const before = yield* unexpected
       for (const inbox of yield* Effect.promise(() => admin.pubsub("CHANNELS", "*"))) {
-        for (const message of [...foreign, ...malformed]) yield* Effect.promise(() => admin.publish(String(inbox), message))
+        for (const message of [...foreign, ...malformed]) {
+          yield* Effect.promise(() => admin.publish(String(inbox), message))
+        }
       }
-      yield* until(() => Effect.runPromise(unexpected), (now) => now.malformed >= before.malformed + 2 * malformed.length)
+      yield* until(
+        () => Effect.runPromise(unexpected),
+        (now) => now.malformed >= before.malformed + 2 * malformed.length
+      )
       yield* Effect.all([give("two"), other.has(2), endsWith("one", "two")])
     }))
 })

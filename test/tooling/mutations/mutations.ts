@@ -39,7 +39,12 @@ export const mutations: ReadonlyArray<Mutation> = [
     ]
   ]),
   ...inFile("flights/join.lua", [
-    ["a process that has missed a cancel runs the job again", "R90", "if cancelledAt then return", "if false then return"]
+    [
+      "a process that has missed a cancel runs the job again",
+      "R90",
+      "if cancelledAt then return",
+      "if false then return"
+    ]
   ]),
   {
     name: "the callers of a leader get the result of a job that was cancelled first",
