@@ -430,7 +430,9 @@ it("R21, R44: A join has the same answer and effect as the released script, and 
       for (const [key, expiresAt, value] of former.stateOf()) {
         const [, itsExpiry, itsValue] = present.stateOf().find(([its]) => its === key) ?? []
         // R90 (cancellations): the released script does not store the leader's inbox.
-        const known = Array.isArray(itsValue) ? itsValue.filter((entry) => !String(entry).startsWith("#inbox,")) : itsValue
+        const known = Array.isArray(itsValue)
+          ? itsValue.filter((entry) => !String(entry).startsWith("#inbox,"))
+          : itsValue
         assert.deepStrictEqual(known, value, `seed ${seed}`)
         assert.isAtLeast(Number(itsExpiry), Number(expiresAt), `seed ${seed}`)
       }

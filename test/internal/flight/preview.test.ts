@@ -34,8 +34,8 @@ it.effect("R91: A new viewer of a follower sees no part until Redis has named th
 it("R91: A leader sends no page for a malformed index", () => {
   const relayed: Array<string> = []
   const store = { relay: ({ body }: { body: string }) => (relayed.push(body), Effect.never) } as unknown as FlightStore
-  const state: Partial<FlightState> = { _tag: "Leading", token: "leader" }
-  const flight = { id: "id", callers: new Map(), state: state as FlightState, job: {} }
+  const state = { _tag: "Leading", lease: { token: "leader" } } as FlightState
+  const flight = { id: "id", callers: new Map(), state, job: {} }
   const preview = new Preview({ store, subscribed: true, fork: () => {} }, flight)
   preview.record()("part")
   for (const index of ["many", "-1", "0.5", "0"]) preview.onRelayed("follower", index)

@@ -107,7 +107,9 @@ export class CronJudge {
         return Effect.map(answered, (answer) => {
           const times = { sentAt, answeredAt: this.world.now, storeTime: answer.now, isForRerun }
           if (this.edit !== undefined) this.edit.since ??= answer.now
-          if (offer !== undefined) this.writes.push({ process, record: offer.record, isOffered: answer.isOffered, ...times })
+          if (offer !== undefined) {
+            this.writes.push({ process, record: offer.record, isOffered: answer.isOffered, ...times })
+          }
           return answer
         })
       })

@@ -41,5 +41,11 @@ export const profileOf = (random: Random): Profile => ({
 
 /** Leaves time for a restart before the failure arrives. */
 export const withLateFailures = ({ options, ...profile }: Profile): Profile => (
-  { ...profile, failsLate: true, period: 10_000, hitRate: 0, options: { ...options, maxDelay: 3_600_000, recover: true } }
+  {
+    ...profile,
+    failsLate: true,
+    period: 10_000,
+    hitRate: 0,
+    options: { ...options, maxDelay: 3_600_000, recover: true }
+  }
 )

@@ -109,11 +109,15 @@ describe("cancel", () => {
         const [admin, areCancelled] = [yield* clientOf(server.url), yield* share(a, b)]
         yield* b.cancel("id")
         const [state] = flightKeysOf("id", "dlock")
-        const [snapshot, mark] = yield* Effect.promise(() => Promise.all([admin.dumpBuffer(state), admin.hget(state, "#cancelled")]))
+        const [snapshot, mark] = yield* Effect.promise(() =>
+          Promise.all([admin.dumpBuffer(state), admin.hget(state, "#cancelled")])
+        )
         yield* areCancelled
         const [job, runs] = [makeJob<string>(), [Effect.never, Effect.succeed("restarted")]]
         const call = a.fanout("id", Effect.suspend(() => Effect.race(job.effect, runs.shift()!)), { ttl: longTtl })
-        const later = yield* Effect.forkChild(Effect.catchTag(call, "FanoutError", ({ reason }) => Effect.succeed(reason)))
+        const later = yield* Effect.forkChild(
+          Effect.catchTag(call, "FanoutError", ({ reason }) => Effect.succeed(reason))
+        )
         const calledAt = Date.now()
         yield* job.started
         yield* Effect.promise(async () => {
@@ -134,7 +138,10 @@ describe("cancel", () => {
       const job = makeJob<string>()
       const caller = yield* Effect.forkChild(Effect.flip(a.fanout("id", job.effect, { ttl: longTtl })))
       yield* job.started
-      assert.notStrictEqual(yield* Effect.promise(() => admin.object("ENCODING", `${prefix}:flight:{id}:state`)), "hashtable")
+      assert.notStrictEqual(
+        yield* Effect.promise(() => admin.object("ENCODING", `${prefix}:flight:{id}:state`)),
+        "hashtable"
+      )
       yield* until(() => Effect.runPromise(a.health), ({ isSubscribed }) => isSubscribed)
       yield* b.cancel("id")
       assert.strictEqual((yield* Effect.timeout(Fiber.join(caller), "5 seconds")).reason, "Cancelled")
