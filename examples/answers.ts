@@ -20,7 +20,7 @@ const generate = (model: LanguageModel, answers: Answers, id: string) =>
     const result = streamText({ model, prompt: row.prompt, abortSignal: yield* Effect.abortSignal })
     const save = Effect.gen(function*() {
       const reason = yield* Effect.tryPromise({ try: () => result.finishReason, catch: noAnswer })
-      if (reason !== "stop") return yield* noAnswer(reason)
+      if (reason === "error" || reason === "other") return yield* noAnswer(reason)
       yield* answers.update(id, { text: yield* Effect.promise(() => result.text) })
     })
     return Stream.fromAsyncIterable(result.textStream, noAnswer).pipe(Stream.onEnd(save))

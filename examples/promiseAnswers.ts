@@ -15,7 +15,7 @@ export const answerRoutes = (locks: DlockPromise.Instance, model: LanguageModel,
       if (row === undefined || row.isStopped) throw new Error("The answer is not wanted")
       const result = streamText({ model, prompt: row.prompt, abortSignal: signal })
       yield* result.textStream
-      if (await result.finishReason !== "stop") throw new Error("The answer is incomplete")
+      if (["error", "other"].includes(await result.finishReason)) throw new Error("The answer is incomplete")
       await answers.update(id, { text: await result.text })
     }, { keep: "1 hour", linger: "5 minutes", signal: disconnected })
 

@@ -2,10 +2,12 @@
  * The parts of a stream, each as the payload of a list of one. They are compared as text, which no viewer can change, and
  * the viewers of a process share all work but the decoding of their own copies.
  */
-import * as Exit from "effect/Exit"
+import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import { FanoutError } from "../../DlockError.js"
 import { stacklessError } from "../port/errors.js"
+import type { JobExit } from "./flightMachine.js"
+import { nextTurn } from "./pacedCopy.js"
 import { lengthOf, toPayload } from "./payload.js"
 import { fromTagged } from "./tagged.js"
 
@@ -28,16 +30,22 @@ export const join = (parts: Parts): string =>
     ? head + parts.map((part) => part.slice(head.length, -tail.length)).join(",") + tail
     : toPayload("success", parts.flatMap(valueOf), false)
 
-const splits = new WeakMap<object, Exit.Exit<Parts, FanoutError>>()
+/** Encoding these takes some milliseconds. The event loop then needs a turn, so that leases are renewed. */
+export const partsPerTurn = 1_024
 
-/** The parts of a successful outcome, which may be that of a plain `fanout`. */
-export const split = (id: string, outcome: { readonly payload: string }): Exit.Exit<Parts, FanoutError> =>
-  splits.getOrInsertComputed(outcome, () => {
-    const list = Result.try(() => valueOf(outcome.payload))
-    return Result.isSuccess(list) && Array.isArray(list.success)
-      ? Exit.succeed(list.success.map((value) => toPayload("success", [value], false)))
-      : Exit.fail(new FanoutError({ id, reason: "Decode", cause: stacklessError("it is not a list of parts") }))
-  })
+const splits = new WeakMap<object, readonly [values: unknown, parts: Array<string>]>()
+
+/** The parts of a successful outcome, which may be that of a plain `fanout`. In each turn, one viewer adds some. */
+export const split = (id: string, outcome: JobExit, seen = 0): Effect.Effect<Parts, FanoutError> => {
+  const parse = () => Result.getOrUndefined(Result.try(() => valueOf(outcome.payload)))
+  const [values, parts] = splits.getOrInsertComputed(outcome, () => [parse(), []])
+  if (!Array.isArray(values)) {
+    return Effect.fail(new FanoutError({ id, reason: "Decode", cause: stacklessError("it is not a list of parts") }))
+  }
+  const next = parts.length === seen ? values.slice(seen, seen + partsPerTurn) : []
+  const count = parts.push(...next.map((value) => toPayload("success", [value], false)))
+  return count === values.length ? Effect.succeed(parts) : Effect.flatMap(nextTurn, () => split(id, outcome, count))
+}
 
 const compared = new WeakMap<Parts, WeakMap<Parts, number>>()
 

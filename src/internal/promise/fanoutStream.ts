@@ -6,6 +6,7 @@ import type { FanoutContext, FanoutOptions, InstanceOptions } from "../../DlockP
 import { Recorder } from "../api/fanout/recorder.js"
 import { Viewer, viewerOption } from "../api/fanout/viewer.js"
 import type { CallSite } from "../api/reporting/callSite.js"
+import { partsPerTurn } from "../flight/parts.js"
 import { afterTurn } from "../runtime/eventLoop.js"
 import type { PromiseCall } from "./call.js"
 import { unwrap } from "./call.js"
@@ -14,6 +15,8 @@ import { fanout } from "./fanout.js"
 import { enclosingRuns } from "./jobs.js"
 
 type Source<A> = (context: FanoutContext) => AsyncIterable<A> | PromiseLike<AsyncIterable<A>>
+
+const nextTurn = () => new Promise<void>((resolve) => afterTurn(resolve))
 
 export const fanoutStream = <A>(
   calls: Calls,
@@ -28,7 +31,7 @@ export const fanoutStream = <A>(
   }
   // The first read can come from any async context, such as that of another request.
   const resource = new AsyncResource("effect-dlock")
-  const viewer = new Viewer<A, unknown>(id, undefined)
+  const viewer = new Viewer<A, unknown>(id)
   let [call, hasLeft] = [undefined as PromiseCall | undefined, false]
   const leave = () => {
     hasLeft = true
@@ -43,7 +46,7 @@ export const fanoutStream = <A>(
     void resource.runInAsyncScope(start).then(Exit.succeed, Exit.fail).then(viewer.end)
     try {
       while (!hasLeft) {
-        if (viewer.isBehind) await new Promise<void>((resolve) => afterTurn(resolve))
+        if (viewer.isBehind) await nextTurn()
         const page = viewer.take()
         if (page === undefined) {
           await new Promise<void>((resolve) => viewer.onChange = resolve)
@@ -77,9 +80,11 @@ export const fanoutStream = <A>(
 
 const jobOf = <A>(source: Source<A>) => async ({ signal }: FanoutContext) => {
   const { add, result } = new Recorder<A>(enclosingRuns().at(-1)?.job, undefined)
+  let count = 0
   for await (const part of await source({ signal })) {
     signal.throwIfAborted()
     if (!Effect.runSync(add(part))) break
+    if (++count % partsPerTurn === 0) await nextTurn()
   }
   // Some sources end quietly when they are aborted.
   signal.throwIfAborted()

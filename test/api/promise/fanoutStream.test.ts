@@ -100,6 +100,24 @@ it.for([[undefined, undefined, 16], [2, undefined, 2], [2, 3, 3]])(
   }
 )
 
+it("G121: A source that never waits, and a hit of its many parts, give the event loop turns", async ({ onTestFinished }) => {
+  await using locks = DlockPromise.make(Dlock.layerMemory)
+  const source = of(...Array.from({ length: 10_000 }, (_, n) => n))
+  const stringify = vi.spyOn(JSON, "stringify")
+  onTestFinished(() => stringify.mockRestore())
+  for (const _ of ["run", "hit"]) {
+    let [isDone, mostInTurn] = [false, 0]
+    const viewers = Promise.all([1, 2, 3].map(() => Array.fromAsync(locks.fanoutStream("id", source, { keep }))))
+    void viewers.finally(() => isDone = true)
+    for (stringify.mockClear(); !isDone; stringify.mockClear()) {
+      await setImmediate()
+      mostInTurn = Math.max(mostInTurn, stringify.mock.calls.length)
+    }
+    assert.deepStrictEqual((await viewers).map(({ length }) => length), [10_000, 10_000, 10_000])
+    assert.isBelow(mostInTurn, 2_500)
+  }
+})
+
 it("G121: Viewers of a long answer give the event loop turns, and share the work of its end", async ({ onTestFinished }) => {
   await using locks = DlockPromise.make(Dlock.layerMemory)
   const source = of(...Array.from({ length: 1_000 }, (_, n) => ({ n, text: "x".repeat(300) })))

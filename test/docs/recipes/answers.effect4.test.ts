@@ -63,8 +63,8 @@ const runOf = (response: ServerResponse) => {
   return {
     isOpen: () => !response.destroyed,
     say: (content: string) => send({ choices: [{ index: 0, delta: { content } }] }),
-    finish: () => {
-      send({ choices: [{ index: 0, delta: {}, finish_reason: "stop" }] })
+    finish: (reason = "stop") => {
+      send({ choices: [{ index: 0, delta: {}, finish_reason: reason }] })
       response.end("data: [DONE]\n\n")
     },
     fail: () => {
@@ -156,13 +156,13 @@ describe.for(Object.entries(apis))("With %s", ([, serve]) => {
     expect(runs).toHaveLength(1)
   })
 
-  it("A reload rejoins the run, and the table serves the answer when the cache is gone", async (context) => {
+  it("A reload rejoins the run, and the table serves even an answer that has reached the token limit", async (context) => {
     const { a, b, first, id, onA, onB, runs } = await setUp(serve, context)
     await Promise.all([onA.leave(), onB.leave()])
     const reloaded = b.open()
     await reloaded.shows("One\n\n")
     first.say("two")
-    first.finish()
+    first.finish("length")
     expect(await reloaded.end()).toEqual(complete)
     await using locks = DlockPromise.make({ url: redisUrl() })
     await locks.forget(`answer:${id}`)

@@ -29,13 +29,13 @@ export const makeFanoutStream = (fanout: Service["fanout"]): Service["fanoutStre
   source: Stream.Stream<A, E, R>,
   options?: Fanout.WithKeep<Fanout.AnyOptions, ReadonlyArray<A>, E>
 ) =>
-  Edition.unwrapScoped(Effect.suspend(() => {
+  Edition.unwrapScoped(Effect.flatMap(currentFiber, (reader) => {
     const schema = ofList(options?.schema)
     const job = Effect.flatMap(currentFiber, (fiber) => {
       const { add, result } = new Recorder<A>(jobOf(fiber), schema)
       return Effect.map(Stream.runForEachWhile(source, add), result)
     })
-    const viewer = new Viewer<A, E | BackendError | FanoutError | InvalidKeyError>(id, schema)
+    const viewer = new Viewer<A, E | BackendError | FanoutError | InvalidKeyError>(id, schema, reader)
     // SAFETY: `keep` and `accept` get the decoded list, and not what the job returns.
     const watched: object = { ...options, schema, [viewerOption]: viewer }
     const call = fanout(id, job, watched)

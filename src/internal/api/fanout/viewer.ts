@@ -1,4 +1,5 @@
 /** The caller's side of `fanoutStream`. It gives the beginning of one run, and all of it unless it fails (G121, streams). */
+import type { AnyFiber } from "#edition"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import { FanoutError } from "../../../DlockError.js"
@@ -26,7 +27,7 @@ export class Viewer<A, E> {
   private latest = this.given
   private exit: Exit.Exit<unknown, E> | undefined
 
-  constructor(private readonly id: string, private readonly schemas: Payload.Schemas | undefined) {}
+  constructor(private readonly id: string, private readonly schemas?: Payload.Schemas, readonly reader?: AnyFiber) {}
 
   show(parts: Parts): void {
     const { onChange } = this
