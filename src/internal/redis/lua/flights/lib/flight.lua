@@ -208,8 +208,8 @@ function readOutcome(flight, rest)
   return "Gone"
 end
 
--- R90 (cancellations): returns the time and the payload of a cancellation that a token with this entry has missed. It is
--- too late to learn of one for a token without an entry once another has joined.
+-- R90 (cancellations): returns the time and the payload of a cancellation that a token with this entry has missed. It
+-- is too late to learn of one for a token without an entry once another has joined.
 function readCancellation(flight, kind, rest)
   -- R32 (no outdated outcomes): the outcome of a run that has finished may be older than the callers that ask now.
   local isCancelled = kind == "o" and readEntry(flight, select(2, parseFollowed(rest))) ~= "d"
