@@ -5,7 +5,7 @@
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
-import { afterTurn, hasFakeTimers } from "../runtime/eventLoop.js"
+import { hasFakeTimers, waitForTurn } from "../runtime/eventLoop.js"
 import { copyOf, isNested, measuredCopyOf } from "./copy.js"
 
 /** Copying this many values costs about as much as the rest of a call, so such a result never waits. */
@@ -36,7 +36,7 @@ const isClockFake = Effect.map(
 /** Gives the event loop a turn. */
 export const nextTurn: Effect.Effect<void> = Effect.flatMap(
   isClockFake,
-  (isFake) => isFake ? Effect.void : Effect.promise(() => new Promise<void>((resolve) => afterTurn(resolve)))
+  (isFake) => isFake ? Effect.void : Effect.promise(waitForTurn)
 )
 
 /** The first caller of a result never waits, and its copy tells the size. */
@@ -57,7 +57,7 @@ export const pacedCopyOf = <A>(result: A): Effect.Effect<A> => {
 }
 
 const addTurn = (pace: Pace): void => {
-  const turn = (pace.turn ?? Promise.resolve()).then(() => new Promise<void>((resolve) => afterTurn(resolve)))
+  const turn = (pace.turn ?? Promise.resolve()).then(waitForTurn)
   pace.turn = turn
   // Later hits of a known outcome have the same result, and need not wait.
   void turn.then(() => pace.turn === turn && (pace.turn = undefined))

@@ -12,7 +12,6 @@ import { mayView } from "./admission.js"
 import type { Caller } from "./caller.js"
 import type { FlightState } from "./flightMachine.js"
 import { tokenOf } from "./flightMachine.js"
-import type { Parts } from "./parts.js"
 
 /** What a preview needs of `Flights`, and of its `Flight`. */
 type Engine = Readonly<{ store: FlightStore; subscribed: boolean; fork: (effect: Effect.Effect<void>) => void }>
@@ -116,9 +115,8 @@ export class Preview {
   }
 
   private show(callers: Iterable<Caller> = this.viewers): void {
-    const parts: Parts = this.parts
     for (const caller of callers) {
-      if (this.flight.callers.has(caller)) caller.viewer?.show(parts)
+      if (this.flight.callers.has(caller)) caller.viewer?.show(this.parts)
       else this.viewers.delete(caller)
     }
   }

@@ -7,7 +7,7 @@ import { Recorder } from "../api/fanout/recorder.js"
 import { Viewer, viewerOption } from "../api/fanout/viewer.js"
 import type { CallSite } from "../api/reporting/callSite.js"
 import { partsPerTurn } from "../flight/parts.js"
-import { afterTurn } from "../runtime/eventLoop.js"
+import { waitForTurn } from "../runtime/eventLoop.js"
 import type { PromiseCall } from "./call.js"
 import { unwrap } from "./call.js"
 import type { Calls } from "./calls.js"
@@ -15,8 +15,6 @@ import { fanout } from "./fanout.js"
 import { enclosingRuns } from "./jobs.js"
 
 type Source<A> = (context: FanoutContext) => AsyncIterable<A> | PromiseLike<AsyncIterable<A>>
-
-const nextTurn = () => new Promise<void>((resolve) => afterTurn(resolve))
 
 export const fanoutStream = <A>(
   calls: Calls,
@@ -46,7 +44,7 @@ export const fanoutStream = <A>(
     void resource.runInAsyncScope(start).then(Exit.succeed, Exit.fail).then(viewer.end)
     try {
       while (!hasLeft) {
-        if (viewer.isBehind) await nextTurn()
+        if (viewer.isBehind) await waitForTurn()
         const page = viewer.take()
         if (page === undefined) {
           await new Promise<void>((resolve) => viewer.onChange = resolve)
@@ -84,7 +82,7 @@ const jobOf = <A>(source: Source<A>) => async ({ signal }: FanoutContext) => {
   for await (const part of await source({ signal })) {
     signal.throwIfAborted()
     if (!Effect.runSync(add(part))) break
-    if (++count % partsPerTurn === 0) await nextTurn()
+    if (++count % partsPerTurn === 0) await waitForTurn()
   }
   // Some sources end quietly when they are aborted.
   signal.throwIfAborted()
