@@ -6,6 +6,7 @@ import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Schema from "effect/Schema"
+import * as Stream from "effect/Stream"
 import { Redis } from "ioredis"
 import assert from "node:assert/strict"
 import { Dlock, modules, RedisLayer, run, url, used } from "./released.mjs"
@@ -46,6 +47,12 @@ const later = Effect.gen(function*() {
   assert.deepEqual([yield* kept, yield* kept], [1, 1])
   yield* Dlock.forget("kept")
   assert.equal(yield* kept, 2)
+  assert.deepEqual([...yield* Stream.runCollect(Dlock.fanoutStream("streamed", Stream.make(1, 2)))], [1, 2])
+  const started = yield* Deferred.make()
+  const endless = Dlock.fanout("cancelled", Effect.andThen(Deferred.succeed(started, undefined), Effect.never))
+  const cancel = Effect.andThen(Deferred.await(started), Dlock.cancel("cancelled"))
+  const [{ reason }, wasRunning] = yield* Effect.all([Effect.flip(endless), cancel], { concurrency: 2 })
+  assert.deepEqual([reason, wasRunning], ["Cancelled", true])
 })
 for (const layer of [Dlock.layerMemory, Dlock.layerRedis({ url })]) {
   await run("later", Effect.scoped(later).pipe(Effect.provide(layer)))

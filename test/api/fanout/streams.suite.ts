@@ -168,6 +168,15 @@ export const streams = ({ elapse, makeServer, test }: World) => {
         yield* untilTrue(() => !runs[0]!.isOpen)
       }))
 
+    test("G120: After `cancel` and `forget`, a viewer gets a new run without waiting for the old one", () =>
+      Effect.gen(function*() {
+        const { c, give, id, view } = yield* running({ keep })
+        yield* Effect.andThen(c.dlock.cancel(id), c.dlock.forget(id))
+        const later = yield* view(c)
+        yield* give(2, "new", "end")
+        assert.deepStrictEqual(yield* later.all, ["new", "end"])
+      }))
+
     test("G121: A viewer that is stuck delays nobody, and the source stops with the last one", () =>
       Effect.gen(function*() {
         const { a, give, id, other, own, runs, view } = yield* running()
