@@ -5,7 +5,7 @@
 import type { Caller } from "./caller.js"
 import { fanoutError, interrupted, isCancelled } from "./payload.js"
 
-/** An id that is forgotten only loses one more run. */
+/** An id that is evicted starts again from the default limit. */
 const idsMax = 1_000
 
 /** How the payload of a stopped job begins, whatever its message. */
