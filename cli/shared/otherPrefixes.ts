@@ -3,8 +3,8 @@ import * as Effect from "effect/Effect"
 import * as RedisLayer from "../../src/RedisLayer.js"
 
 /** Enough for most databases, and fast. Each step is as small as those of `Dlock.list`. */
-const maxSteps = 100
-const keysInStep = 200
+const maxSteps = 8
+const keysInStep = 2_500
 
 /** A key with a hash tag of its own begins with `=`, and any other with a brace. */
 const lockKey = /^(.*?):(?:lock|semaphore|readWriteLock|flight):[{=]/s

@@ -10,6 +10,7 @@ import type { FlightInspection } from "../port/flightStore.js"
 import * as Key from "../port/key.js"
 import type { Inspection, Target } from "../port/store.js"
 import type { CronName, Name, Stores } from "../port/stores.js"
+import { listReadsMax } from "../timing/limits.js"
 import * as OperationOptions from "./options/operations.js"
 import { withErrorsNamed } from "./reporting/errorNames.js"
 
@@ -119,7 +120,7 @@ export const list = (
       !listed.has(Key.nameOf(name))
     return Stream.paginate("", (from) =>
       Effect.flatMap(stores.names(from), ({ names, next }) => {
-        const looks = Effect.forEach(names.filter(isWanted), (name) => look(stores, name), { concurrency: "unbounded" })
+        const looks = Effect.forEach(names.filter(isWanted), (one) => look(stores, one), { concurrency: listReadsMax })
         return Effect.map(looks, (all) => {
           const inUse = all.filter(isInUse)
           for (const one of inUse) listed.add(Key.nameOf(one))

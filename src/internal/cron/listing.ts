@@ -6,6 +6,7 @@ import type { CronStatus } from "../../Singleton.js"
 import { messageOf } from "../diagnostics/foreignErrors.js"
 import { logWarning, quoted } from "../diagnostics/log.js"
 import type { CronRecord } from "../port/cronRecord.js"
+import { listReadsMax } from "../timing/limits.js"
 import { cronsOf } from "./access.js"
 
 /** `now` is by the store's clock. */
@@ -32,9 +33,6 @@ export interface Listed {
   readonly record: CronRecord
 }
 
-/** As many as `list` reads at a time. */
-const concurrency = 200
-
 /** A missing permission is not the fault of one record, so it ends the listing. */
 const isUnreadable = ({ cause, reason }: BackendError): boolean =>
   reason === "Refused" && !/NOPERM|ACL failure|user executing the script/.test(messageOf(cause))
@@ -53,7 +51,7 @@ export const listRecords = (
         Effect.catchIf(isUnreadable, (error) => Effect.as(onUnreadable(key, error), []))
       )
     const keys = (yield* crons.keys).filter((key) => key.startsWith(startsWith))
-    return (yield* Effect.forEach(keys, read, { concurrency })).flat()
+    return (yield* Effect.forEach(keys, read, { concurrency: listReadsMax })).flat()
   })
 
 export const listCrons = (dlock: Service): Effect.Effect<ReadonlyArray<CronStatus>, BackendError> =>

@@ -200,3 +200,6 @@ export const graceRetryMillisMax = 1_000
 
 /** How long a shared job may run, unless the program says otherwise (R60, abandoned jobs). */
 export const defaultMaxRunMillis = 300_000
+
+/** How many keys a listing reads concurrently. More would delay the renewals that share its connection. */
+export const listReadsMax = 200

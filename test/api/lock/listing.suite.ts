@@ -81,7 +81,7 @@ export const listing = ({ elapse, makeServer, name, test, ttlMillis }: World): v
         assert.deepStrictEqual((yield* all(dlock, { startsWith: under })).map(({ key }) => key), keys)
       }))
 
-    test("`list` returns each lock once, also if it needs more than one step", () =>
+    test("`list` returns each lock once, also of more than it reads concurrently", () =>
       Effect.gen(function*() {
         const { dlock } = yield* yield* makeServer
         const under = yield* newKey

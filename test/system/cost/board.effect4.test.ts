@@ -3,12 +3,15 @@
  * runs only on Effect 4.
  */
 import { assert, describe, it } from "@effect/vitest"
+import { Redis } from "ioredis"
+import { onTestFinished } from "vitest"
+import { startProxy } from "../../support/proxy.js"
 import { boardFixture } from "../servers/boardFixture.js"
 
 /** The page's global, for functions that run in the browser. */
 declare const document: { readonly querySelector: (selector: string) => { readonly textContent: string } | null }
 
-const { hold, open, startBoard } = await boardFixture()
+const { hold, open, server, startBoard, startBoardAt } = await boardFixture()
 
 describe("dlock board", () => {
   it("The board shows a thousand locks, and shows a hand-over within a second", async () => {
@@ -36,5 +39,24 @@ describe("dlock board", () => {
     await page.getByLabel("Filter").fill("a/key")
     assert.strictEqual(await page.locator("tbody tr").count(), 1)
     await Promise.all([...releases, releaseKey].map((release) => release()))
+  })
+
+  it("With 10,000 other keys and a round trip of 60 ms, the board reads about every second, and is never dimmed", async () => {
+    const [client, proxy] = [new Redis(server.url), await startProxy(server.port)]
+    onTestFinished(() => client.flushdb().then(() => client.disconnect()).then(proxy.close))
+    await client.flushdb()
+    await client.mset(Array.from({ length: 10_000 }, (_, i) => [`other:${i}`, ""]).flat())
+    const releases = await Promise.all(Array.from({ length: 20 }, (_, i) => hold(`far/${i}`, "")))
+    proxy.delay(30)
+    const page = await open((await startBoardAt(proxy.url)).url)
+    const readings = new Set<number>()
+    while (readings.size < 6) {
+      const { readAt }: { readAt: number } = await (await page.waitForResponse(/changes/)).json()
+      readings.add(readAt)
+      assert.strictEqual(await page.locator("body.stale").count(), 0)
+    }
+    assert.isBelow((Math.max(...readings) - Math.min(...readings)) / 5, 1500)
+    assert.strictEqual(await page.locator("tbody tr").count(), 20)
+    await Promise.all(releases.map((release) => release()))
   })
 })

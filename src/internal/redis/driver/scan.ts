@@ -1,8 +1,8 @@
 /** Lists the library's keys with `SCAN`. */
 import type { Client } from "./driver.js"
 
-/** How many keys the server checks in one step. A step of this size does not block it for long. */
-const scanCount = 200
+/** How many keys the server checks in one step. That takes it about 2 ms, and each step costs a round trip. */
+const scanCount = 2_500
 
 /**
  * Scans some of the keys of one server. Returns the next cursor, and the hashes whose keys begin with `prefix`. The
