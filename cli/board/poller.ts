@@ -10,6 +10,10 @@ import { observe } from "./history.js"
 import type { Change } from "./messages.js"
 
 const minPauseMillis = 300
+const maxPauseMillis = 10_000
+
+/** A poll that takes this much more than twice as long as the last one was held up, as by a laptop's sleep. */
+const heldUpMillis = 1_000
 
 /** A page that is further behind gets everything. */
 const keptPolls = 4
@@ -21,6 +25,7 @@ export class Poller {
   /** The results of the latest polls, the last one first. */
   private polls: ReadonlyArray<{ readonly readAt: number; readonly tracks: Tracks }> = []
   private startedAt = 0
+  private tookMillis = Infinity
   private problem: string | undefined
   private notice = ""
   private hasLostContact = false
@@ -44,6 +49,7 @@ export class Poller {
     }
   }
 
+  /** Returns how long to pause. That is as long as it took, so that a long list keeps Redis busy only half of the time. */
   readonly poll = Effect.gen({ self: this }, function*() {
     const startedAt = yield* Clock.currentTimeMillis
     const hadLostContact = this.hasLostContact || this.problem !== undefined
@@ -53,6 +59,13 @@ export class Poller {
     )
     const now = yield* Clock.currentTimeMillis
     const isAfterOutage = hadLostContact || this.hasLostContact
+    const wasHeldUp = now - startedAt > 2 * this.tookMillis + heldUpMillis
+    this.tookMillis = Math.max(0, now - startedAt)
+    if (wasHeldUp) {
+      // What it has read may be long out of date, so the next poll takes its place.
+      this.hasLostContact = isAfterOutage
+      return 0
+    }
     const tracks = observe(this.polls[0]?.tracks ?? none, seen, { now, previous: this.startedAt, isAfterOutage })
     if (tracks.size === 0 && now >= this.empty.until) {
       this.empty = { text: yield* this.describeEmpty, until: now + emptyTextMillis }
@@ -61,13 +74,12 @@ export class Poller {
     this.polls = [{ readAt: now, tracks }, ...this.polls].slice(0, keptPolls)
     this.startedAt = startedAt
     this.problem = undefined
-    return now - startedAt
+    return Math.min(Math.max(minPauseMillis, this.tookMillis), maxPauseMillis)
   })
 
-  /** Pauses for as long as a poll takes, so that a long list keeps Redis busy half of the time at most. */
   readonly run = Effect.suspend(() => this.poll).pipe(
-    Effect.orElseSucceed(() => 0),
-    Effect.flatMap((tookMillis) => Effect.sleep(Math.max(minPauseMillis, tookMillis))),
+    Effect.orElseSucceed(() => minPauseMillis),
+    Effect.flatMap(Effect.sleep),
     Effect.forever
   )
 }

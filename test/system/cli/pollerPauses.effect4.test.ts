@@ -1,0 +1,34 @@
+/** When `dlock board` reads Redis. */
+import { assert, it } from "@effect/vitest"
+import { Dlock } from "effect-dlock"
+import * as Effect from "effect/Effect"
+import * as Stream from "effect/Stream"
+import * as TestClock from "effect/testing/TestClock"
+import { Poller } from "../../../cli/board/poller.js"
+
+/** Runs a board for a minute. Its polls take these times, and the next one never ends. Returns each `readAt`. */
+const readingsWith = (...pollMillis: Array<number>) =>
+  Effect.gen(function*() {
+    const [dlock, poller] = [yield* Dlock.Dlock, new Poller({}, Effect.succeed("empty"))]
+    const readings = new Set<number>()
+    const wait = Effect.suspend(() => {
+      readings.add(poller.changeSince().readAt)
+      return Effect.sleep(pollMillis.shift() ?? Infinity)
+    })
+    const slow: Dlock.Service = { ...dlock, list: () => Stream.drain(Stream.fromEffect(wait)) }
+    yield* Effect.forkChild(Effect.provideService(poller.run, Dlock.Dlock, slow))
+    yield* TestClock.adjust("1 minute")
+    return [...readings].slice(1)
+  }).pipe(Effect.provide(Dlock.layerMemory))
+
+it.effect("The board pauses for as long as it has read, but at least for 300 ms", () =>
+  Effect.map(readingsWith(100, 1_000, 100), (readings) => assert.deepStrictEqual(readings, [100, 1_400, 2_500])))
+
+it.effect("The board pauses for at most 10 seconds", () =>
+  Effect.map(readingsWith(20_000, 100), (readings) => assert.deepStrictEqual(readings, [20_000, 30_100])))
+
+it.effect("After a suspension during a poll, the board does not show what that has read, and reads again immediately", () =>
+  Effect.map(readingsWith(100, 12_000, 100), (readings) => assert.deepStrictEqual(readings, [100, 12_500])))
+
+it.effect("If Redis stays slow, the board skips only one reading", () =>
+  Effect.map(readingsWith(100, 5_000, 5_000), (readings) => assert.deepStrictEqual(readings, [100, 10_400])))
