@@ -7,8 +7,11 @@ import { BackendError } from "../../../../src/DlockError.js"
 import { defined } from "../../../../src/internal/diagnostics/assert.js"
 import * as Machine from "../../../../src/internal/redis/grace/graceMachine.js"
 import * as Graces from "../../../../src/internal/redis/grace/graces.js"
+import * as GraceStore from "../../../../src/internal/redis/grace/graceStore.js"
 import type * as Lua from "../../../../src/internal/redis/lua/generated.js"
 import { notePollMillis } from "../../../../src/internal/timing/limits.js"
+import { memory } from "../../../store/backends.js"
+import { Client } from "../../../store/clients.js"
 import { makeAgingServer } from "../../../support/agingServer.js"
 import { runForkedFibers } from "../../../support/until.js"
 
@@ -144,6 +147,34 @@ describe("the grace of a server", () => {
       yield* TestClock.adjust(4_000)
       assert.strictEqual(left(), whole - 4_000)
     }))
+})
+
+describe("an address that moves to a server that others have used for 30 s", () => {
+  const requests = {
+    "a grant": [whole, (client: Client) => client.once("B", { key: "free" })],
+    "a renewal": [whole, (client: Client) => client.refresh("A")],
+    "no lease": [whole - 30_000, (client: Client) => Effect.andThen(client.once("B"), client.refresh("B"))]
+  } as const
+
+  for (const [what, [expected, request]] of Object.entries(requests)) {
+    it.effect(`G117, R42: It has ${expected > 0 ? "a" : "no"} grace for a process that got ${what} from the old one since its last poll`, () =>
+      Effect.gen(function*() {
+        const { about, connect, grace, graces, left, redis, state } = yield* setup()
+        const process = yield* Effect.flatMap(memory, (server) => server.connect)
+        const client = new Client({ ...process, store: GraceStore.make(process.store, grace) }, "k")
+        yield* client.once("A")
+        yield* runForkedFibers
+        yield* TestClock.adjust(40_000)
+        yield* request(client)
+        assert.strictEqual(state.polls, 1)
+        Object.assign(about, { run: "b", history: "2", uptimeSeconds: 35 })
+        redis.database.clear()
+        const usedAt = state.skewMillis + graces.now() - 30_000
+        redis.call("HSET", "note", "age", `b 00 ${usedAt}000 0`, "seen", "b 00 2  0")
+        yield* connect
+        assert.strictEqual(left(), expected)
+      }).pipe(Effect.scoped))
+  }
 })
 
 describe("a server that cannot be watched", () => {
