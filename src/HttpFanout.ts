@@ -6,8 +6,8 @@
  * cached, unless you set `keep`.
  *
  * [The manual](../docs/http.md) says which requests share a response, and which responses are for a single caller.
- * Besides that, the `FetchHttpClient.RequestInit` of a request counts like a header, and a 304 or a 412 is not for a
- * caller with different conditions.
+ * Besides that, the `FetchHttpClient.RequestInit` of a request counts like a header, and a 304 or a 412 is not shared with a
+ * caller whose conditional headers differ.
  *
  * These requests are never shared:
  *
@@ -16,7 +16,7 @@
  *   `signal`, unless there is a `key`;
  * - with a parameter that is `Redacted` or named in Effect's `UrlParams.CurrentRedactedNames`, unless there is a `key`.
  *
- * Redis stores the response unchanged. The names of its keys, and the spans of this library, have only hashes.
+ * Redis stores the response unchanged. The names of its keys, and the spans of this library, have only hashes of a request.
  *
  * @module
  * @since 4.0.0

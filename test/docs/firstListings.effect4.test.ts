@@ -8,8 +8,6 @@ import { pages as allPages } from "./recipes/document.js"
 import { prepare, redisFor, upstreamFor } from "./running.js"
 
 interface Case {
-  /** The page links to this file in place of a listing. */
-  readonly example?: string
   readonly caller?: string
   readonly prints: RegExp
   /** What the upstream must have got, in any order. */
@@ -47,13 +45,11 @@ const cases: Readonly<Record<string, ReadonlyArray<Case | string>>> = {
   }],
   "docs/serverless.md": [
     {
-      example: "examples/vercel.ts",
       caller: "console.log(await (await listing.GET()).text())\nawait globalThis.locks.close()",
       prints: /^\{"answer":42\}\n$/,
       requests: ["GET /shop.example/price"]
     },
     {
-      example: "examples/lambda.ts",
       caller: `await listing.handler("42", { getRemainingTimeInMillis: () => 3_000 })\nawait listing.locks.close()`,
       prints: /^charging 42\n$/
     }
@@ -82,7 +78,7 @@ const cases: Readonly<Record<string, ReadonlyArray<Case | string>>> = {
     requests: ["GET /rates.example/today"]
   }],
   "docs/databases.md": [],
-  "docs/recipes.md": [],
+  "docs/recipes.md": ["recipes/sources/tokens.suite.ts runs the file of this excerpt"],
   "docs/errors.md": [{ caller: run("report"), prints: /reporting/ }, {
     caller: call("report"),
     prints: /^reporting\n$/
@@ -91,9 +87,7 @@ const cases: Readonly<Record<string, ReadonlyArray<Case | string>>> = {
 
 const programs = Object.entries(cases).flatMap(([page, all]) =>
   all.flatMap((one, i) =>
-    typeof one === "string"
-      ? []
-      : [{ ...one, name: `${page} ${i + 1}`, code: one.example ? textOf(one.example) : listingsOf(page)[i]! }]
+    typeof one === "string" ? [] : [{ ...one, name: `${page} ${i + 1}`, code: listingsOf(page)[i]! }]
   )
 )
 
@@ -103,8 +97,7 @@ it("Every page under Start and Features has its cases", () => {
   const [tables = ""] = /^### Start$.*?^### Production$/ms.exec(textOf("README.md")) ?? []
   const pages = ["README.md", ...[...tables.matchAll(/^\| \[.*?\]\((.*?)\)/gm)].map(([, page = ""]) => page)]
   expect(Object.keys(cases)).toEqual(pages)
-  const isListing = (one: Case | string) => typeof one === "string" || one.example === undefined
-  for (const page of pages) expect(cases[page]!.some(isListing), page).toBe(listingsOf(page).length > 0)
+  for (const page of pages) expect(cases[page]!.length > 0, page).toBe(listingsOf(page).length > 0)
 })
 
 /** A shutdown has left a tick of the cron listings due, so they need not wait for the night. */
