@@ -9,7 +9,11 @@ import { unused } from "./messages.js"
 interface Lease {
   readonly holding: Holding
   readonly remaining: number
-  /** The most that it has had remaining, which is about its ttl. */
+  /** What it had remaining when it was first seen, or last seen renewed. */
+  readonly term: number
+  /** From its grant to the end of that term. */
+  readonly lifetime: number
+  /** An estimate, because Redis does not know it. */
   readonly ttl: number
 }
 
@@ -47,14 +51,24 @@ const identityOf = (holder: Holder, leases: ReadonlyArray<Lease>, now: number): 
 
 const identify = ({ fencingToken, from }: Holding): number => fencingToken ?? from
 
+const defaultTtlMillis = 10_000
+
+/** A `hold` or an extension makes one term longer than the ttl, so it takes two to show a ttl above the default. */
+const termsOf = (known: Lease | undefined, holder: Holder): Omit<Lease, "holding"> => {
+  const remaining = Duration.toMillis(holder.remaining)
+  const lifetime = Duration.toMillis(holder.heldFor) + remaining
+  const isSameTerm = known !== undefined && remaining <= known.remaining && lifetime < known.lifetime + toleranceMillis
+  if (isSameTerm) return { ...known, remaining }
+  return { remaining, lifetime, term: remaining, ttl: Math.min(known?.term ?? defaultTtlMillis, remaining) }
+}
+
 /** `rest` is what Redis still lists of the holder, which is a reservation or an expired lease. */
 const howEnded = ({ remaining, ttl }: Lease, rest: Holder | undefined, { isAfterOutage, now, previous }: Poll) => {
   if (rest !== undefined) return rest.isKept ? "released" : "lost"
-  const gap = now - previous
   if (isAfterOutage) return "unknown"
-  if (remaining > gap) return "released"
-  // A renewed lease never comes near its end. In a longer gap, its holder may have renewed and released it.
-  return gap < ttl / 2 ? "lost" : "unknown"
+  if (remaining > now - previous) return "released"
+  // A live holder renews with two thirds of its ttl left. Unless it was overdue, it may have renewed and released.
+  return remaining < ttl / 2 ? "lost" : "unknown"
 }
 
 const end = (lease: Lease, rest: Holder | undefined, poll: Poll): Holding => {
@@ -70,12 +84,13 @@ const labelOf = (holder: Holder): string =>
     ...holder.isKept ? ["a reservation"] : isExpired(holder) ? ["an expired lease"] : []
   ].join(", ")
 
-const describe = (inspection: Inspection): Description => {
+const describe = (inspection: Inspection, now: number): Description => {
   const { key, kind, notes, usage, waiting } = rowOf(inspection)
   const holders = holdersOf(inspection)
   const occupants = holders.flatMap((holder) => {
-    const { fencingToken, isKept = false } = holder
-    return fencingToken === undefined ? [] : [{ fencingToken, label: labelOf(holder), isKept }]
+    const { fencingToken, isKept, remaining } = holder
+    const reservation = isKept ? { from: startOf(holder, now), until: now + Duration.toMillis(remaining) } : undefined
+    return fencingToken === undefined ? [] : [{ fencingToken, label: labelOf(holder), reservation }]
   })
   const idle = holders.filter((one) => !isWorking(one))
     .map((one) => `${nameOf(one)} (${one.isKept ? "reserved" : "expired"})`)
@@ -92,25 +107,26 @@ const queuesAfter = (queues: ReadonlyArray<Span>, waiting: number, now: number):
 const areSame = <A>(one: ReadonlyArray<A>, other: ReadonlyArray<A>): boolean =>
   one.length === other.length && one.every((item, i) => item === other[i])
 
+/** Leaves out the times of reservations, which differ a little in each observation. */
 const textOf = ({ notes, occupants, usage, waiting }: Description): string =>
-  JSON.stringify([notes, occupants, usage, waiting])
+  JSON.stringify([notes, occupants.map(({ label }) => label), usage, waiting])
 
 const advance = ({ leases, state }: Track, inspection: Inspection | undefined, poll: Poll): Track => {
   const { now } = poll
   const before = new Map(leases.map((lease) => [identify(lease.holding), lease]))
   const seen = new Map((inspection ? holdersOf(inspection) : []).map((one) => [identityOf(one, leases, now), one]))
   const next = [...seen].filter(([, holder]) => isWorking(holder)).map(([identity, holder]): Lease => {
-    const [known, remaining] = [before.get(identity), Duration.toMillis(holder.remaining)]
+    const known = before.get(identity)
     const holding = { fencingToken: holder.fencingToken, name: nameOf(holder), from: startOf(holder, now) }
     before.delete(identity)
-    return { holding: known?.holding ?? holding, remaining, ttl: Math.max(known?.ttl ?? 0, remaining) }
+    return { ...termsOf(known, holder), holding: known?.holding ?? holding }
   })
   const holdings = [
     ...state.holdings.filter(({ end }) => end !== undefined && now - end.noticedAt < retentionMillis[end.how]),
     ...[...before].map(([identity, lease]) => end(lease, seen.get(identity), poll)),
     ...next.map(({ holding }) => holding)
   ]
-  const described = { ...state, ...inspection ? describe(inspection) : unused }
+  const described = { ...state, ...inspection ? describe(inspection, now) : unused }
   const queues = queuesAfter(state.queues, described.waiting, now)
   const isUnchanged = textOf(described) === textOf(state) && areSame(holdings, state.holdings) &&
     areSame(queues, state.queues)
@@ -122,7 +138,8 @@ export const observe = (tracks: Tracks, seen: ReadonlyArray<Inspection>, poll: P
   const next = new Map<string, Track>()
   for (const inspection of seen) {
     const id = `${inspection.kind} ${inspection.key}`
-    const known = tracks.get(id) ?? { state: { ...describe(inspection), id, holdings: [], queues: [] }, leases: [] }
+    const known = tracks.get(id) ??
+      { state: { ...describe(inspection, poll.now), id, holdings: [], queues: [] }, leases: [] }
     next.set(id, advance(known, inspection, poll))
   }
   for (const [id, known] of tracks) {

@@ -23,8 +23,8 @@ export interface Holding extends Span {
 export interface Occupant {
   readonly fencingToken: number
   readonly label: string
-  /** Whether it is a reservation. */
-  readonly isKept: boolean
+  /** If it is a reservation: from its holder's start to its end. */
+  readonly reservation: Required<Span> | undefined
 }
 
 export interface Description {
@@ -67,7 +67,14 @@ export interface Change {
   readonly gone: ReadonlyArray<string> | undefined
 }
 
-export interface Answer extends Change {
+/** What the board watches, so that an operator can tell production from staging. */
+export interface Subject {
+  /** Names the keys, the Redis and the prefix. */
+  readonly scope: string
+  readonly server: string
+}
+
+export interface Answer extends Change, Subject {
   /** Whether the page has the token of a board with `--release`. */
   readonly mayRelease: boolean
 }

@@ -3,7 +3,7 @@ import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Dlock from "../../src/Dlock.js"
 import type { Holder, Kind } from "../../src/Operations.js"
-import { count, formatDuration, isExpired, quote, showMetadata } from "../shared/view.js"
+import { count, countAsked, formatDuration, isExpired, quote, showMetadata } from "../shared/view.js"
 
 /** The holders that the command is about. */
 export interface Target {
@@ -76,7 +76,7 @@ export const describeAsked = (target: Target, { holders, reached }: Asked): stri
   const { key } = target
   if (reached === 0) return `Asked nobody to stop, because whoever held ${quote(key)} has just left.`
   const staying = holders.filter(({ isKept }) => !isKept)
-  const [reserved, expired] = [holders.length - staying.length, staying.filter(isExpired).length]
+  const { expired, reserved } = countAsked(holders)
   const asked = reached - reserved - expired
   return [
     ...reserved > 0 ? [`Ended ${count(reserved, "reservation")} of ${quote(key)} (a hold or a ticket).`] : [],

@@ -4,8 +4,9 @@ import * as Effect from "effect/Effect"
 import * as Redacted from "effect/Redacted"
 import type { Destination } from "../../src/internal/redis/address/address.js"
 import { destinationOf } from "../../src/internal/redis/address/address.js"
-import { escaped, listed } from "../../src/internal/util/listed.js"
+import { listed } from "../../src/internal/util/listed.js"
 import { dlock } from "./settings.js"
+import { escaped } from "./text.js"
 
 const addressOf = ({ host = "localhost", port = 6379 }: Pick<Destination["options"], "host" | "port">): string =>
   host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`
@@ -24,6 +25,12 @@ export const describePlace = (url: string, prefix: string): string => {
   const { keyPrefix } = destination.options
   const ofClient = keyPrefix ? ` and the keyPrefix "${keyPrefix}"` : ""
   return escaped(`in ${databaseOf(destination)} under the prefix "${prefix}"${ofClient}`)
+}
+
+/** The shortest name that tells servers apart, for where there is little room. */
+export const serverOf = (url: string): string => {
+  const { nodes, options } = destinationOf(url, {})
+  return escaped(options.path ?? addressOf(nodes?.[0] ?? options.sentinels?.[0] ?? options))
 }
 
 /** A phrase such as `in database 0 at 127.0.0.1:6379 under the prefix "dlock"`. */

@@ -82,10 +82,12 @@ export const press = (screen: Screen, input: UserInput): Screen | undefined => {
   }
 }
 
+const graphemes = new Intl.Segmenter()
+
 const truncate = (line: string, columns: number): string => {
   let width = 0
   let text = ""
-  for (const character of line) {
+  for (const { segment: character } of graphemes.segment(line)) {
     width += displayWidth(character)
     if (width > columns) break
     text += character

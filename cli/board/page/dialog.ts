@@ -11,9 +11,6 @@ const actions = [[byId("ask", HTMLButtonElement), false], [byId("force", HTMLBut
 /** Longer than the board waits for Redis, so that the operator learns why that has failed. */
 const timeoutMillis = 10_000
 
-const reservationWarning =
-  "Both buttons end a reservation immediately. The job of a hold can then run again, and a ticket becomes invalid."
-
 let chosen: Omit<ReleaseRequest, "force"> | undefined
 
 const choose = (next: typeof chosen): void => {
@@ -26,7 +23,7 @@ export const confirmRelease = ({ key, keyText, kind, occupants }: KeyState): voi
   if (kind === "flight") return
   const all = { label: `all of these (${occupants.length})`, tokens: occupants.map(({ fencingToken }) => fencingToken) }
   const each = occupants.map(({ fencingToken, label }) => ({ label, tokens: [fencingToken] }))
-  const reserved = occupants.filter(({ isKept }) => isKept).map(({ fencingToken }) => fencingToken)
+  const reserved = occupants.filter(({ reservation }) => reservation).map(({ fencingToken }) => fencingToken)
   const isOnly = each.length === 1
   choices.replaceChildren(...[...each, ...isOnly ? [] : [all]].map(({ label, tokens }) => {
     const [line, radio] = [element("label"), element("input")]
@@ -35,7 +32,6 @@ export const confirmRelease = ({ key, keyText, kind, occupants }: KeyState): voi
     line.append(radio, label)
     return line
   }))
-  if (reserved.length > 0) choices.append(Object.assign(element("p"), { textContent: reservationWarning }))
   choose(isOnly ? { key, kind, fencingTokens: all.tokens, reserved } : undefined)
   setText(byId("which", HTMLElement), keyText)
   dialog.showModal()

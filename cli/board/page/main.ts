@@ -4,8 +4,9 @@ import { unused } from "../messages.js"
 import { ask } from "./board.js"
 import { confirmRelease } from "./dialog.js"
 import { byId, setText } from "./dom.js"
-import { isFree, isHeld, lastEnd, Row } from "./row.js"
+import { endedAs, isFree, isHeld, Row } from "./row.js"
 
+const title = byId("title", HTMLTitleElement)
 const filter = byId("filter", HTMLInputElement)
 const sort = byId("sort", HTMLSelectElement)
 const body = byId("rows", HTMLTableSectionElement)
@@ -30,7 +31,7 @@ let latest = { readAt: 0, ifEmpty: "", receivedAt: performance.now() }
 
 const heldSince = ({ holdings }: KeyState): number => holdings.find(isHeld)?.from ?? Infinity
 
-const lostAt = (state: KeyState): number => lastEnd(state, "lost")?.until ?? 0
+const lostAt = (state: KeyState): number => endedAs(state, "lost").at(-1)?.until ?? 0
 
 /** Keys in use come first, and then those that a holder has lost. */
 const byUse = (one: KeyState, other: KeyState): number =>
@@ -85,7 +86,7 @@ const arrange = (isAiming = false): void => {
 const summarize = (): void => {
   const count = (of: (state: KeyState) => number) => [...rows.values()].reduce((sum, { state }) => sum + of(state), 0)
   const held = count(({ holdings }) => Number(holdings.some(isHeld)))
-  const lost = count(({ holdings }) => holdings.filter(({ end }) => end?.how === "lost").length)
+  const lost = count((state) => endedAs(state, "lost").length)
   setText(summary, `${held} held, ${count(({ waiting }) => waiting)} waiting, ${lost} lost`)
 }
 
@@ -128,7 +129,10 @@ const remove = (id: string): void => {
   visible.delete(element)
 }
 
-const apply = ({ gone, ifEmpty, mayRelease, notice, readAt, states }: Answer): void => {
+const apply = ({ gone, ifEmpty, mayRelease, notice, readAt, scope, server, states }: Answer): void => {
+  // A tab shows only the beginning of its title.
+  setText(title, `${server} · ${scope} · dlock board`)
+  for (const line of document.querySelectorAll(".scope")) setText(line, scope)
   document.body.classList.toggle("releases", mayRelease)
   wrongToken.hidden = mayRelease || location.hash === ""
   if (readAt === latest.readAt) return
@@ -163,7 +167,15 @@ const refresh = async (): Promise<void> => {
   setTimeout(refresh, pauseMillis)
 }
 
-filter.addEventListener("input", () => arrange())
-sort.addEventListener("change", () => arrange())
+// The address has the filter and the order, so that they survive a reload.
+for (const control of [filter, sort]) {
+  control.value = new URL(location.href).searchParams.get(control.id) ?? control.value
+  control.addEventListener("input", () => {
+    arrange()
+    const address = new URL(location.href)
+    address.searchParams.set(control.id, control.value)
+    history.replaceState(null, "", address)
+  })
+}
 body.addEventListener("mouseleave", () => arrange())
 void refresh()

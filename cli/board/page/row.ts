@@ -10,7 +10,9 @@ const formatMillis = (millis: number): string => {
   if (seconds < 9.95) return `${seconds.toFixed(1)} s`
   if (seconds < 120) return `${Math.round(seconds)} s`
   const minutes = Math.round(seconds / 60)
-  return minutes < 120 ? `${minutes} min` : `${Math.floor(minutes / 60)} h ${minutes % 60} min`
+  if (minutes < 120) return `${minutes} min`
+  const hours = Math.floor(minutes / 60)
+  return hours < 48 ? `${hours} h ${minutes % 60} min` : `${Math.floor(hours / 24)} d ${hours % 24} h`
 }
 
 /** In percent of the timeline. What is beyond an edge stays just outside, because browsers limit lengths. */
@@ -22,25 +24,28 @@ export const isHeld = ({ end }: Holding): boolean => end === undefined
 export const isFree = ({ holdings, notes, waiting }: KeyState): boolean =>
   !holdings.some(isHeld) && notes === "" && waiting === 0
 
-export const lastEnd = ({ holdings }: KeyState, ...ways: ReadonlyArray<string>): Holding | undefined =>
-  holdings.findLast(({ end }) => end !== undefined && ways.includes(end.how))
+export const endedAs = ({ holdings }: KeyState, how: "lost" | "unknown"): ReadonlyArray<Holding> =>
+  holdings.filter(({ end }) => end?.how === how)
 
-/** How and when the last holder has vanished, and the names of all that have vanished in that way. */
+/** How and when holders have vanished, and their names. Losses come first, because the summary counts them. */
 const describeEnds = (state: KeyState, now: number): readonly [what: string, names: string] => {
-  const how = lastEnd(state, "lost", "unknown")?.end?.how
-  if (how === undefined) return ["", ""]
-  const ended = state.holdings.filter(({ end }) => end?.how === how)
+  const [lost, unknown] = [endedAs(state, "lost"), endedAs(state, "unknown")]
+  const ended = lost.length > 0 ? lost : unknown
+  if (ended.length === 0) return ["", ""]
   const ages = new Set(ended.map(({ until = 0 }) => formatMillis(now - until)))
   const when = [...ages].toSpliced(1, ages.size - 2).join(" to ")
   const names = [...new Set(ended.map(({ name }) => name))].join(", ")
-  return [how === "lost" ? `lost ${when} ago by ` : `end unknown, last seen ${when} ago: `, names]
+  if (lost.length === 0) return [`end unknown, last seen ${when} ago: `, names]
+  const times = lost.length > 1 ? `${lost.length} times, ` : ""
+  return [`lost ${times}${when} ago by `, names + (unknown.length > 0 ? `; ${unknown.length} unknown` : "")]
 }
 
 /** Only their age tells the holders in one process apart. */
 const withAges = (state: KeyState, now: number): KeyState => ({
   ...state,
   occupants: state.occupants.map((one) => {
-    const held = state.holdings.find((holding) => isHeld(holding) && holding.fencingToken === one.fencingToken)
+    const held = one.reservation ??
+      state.holdings.find((holding) => isHeld(holding) && holding.fencingToken === one.fencingToken)
     return held === undefined ? one : { ...one, label: `${one.label}, held for ${formatMillis(now - held.from)}` }
   })
 })
@@ -48,17 +53,24 @@ const withAges = (state: KeyState, now: number): KeyState => ({
 /** The times in the page's own texts and in the notes of `dlock ls`. */
 const timers = /( [\d.]+ ?(ms|s|min|m|h|d)\b)+/g
 
-/** Names of processes differ at their end, so a narrow column cuts their beginning. */
-const cutAtStart = (name: HTMLElement): HTMLElement => {
-  const box = element("div", "name")
-  box.append(Object.assign(name, { dir: "ltr" }))
-  return box
+const graphemes = new Intl.Segmenter()
+
+/** Metadata tells most at its beginning, and names of processes differ at their end. So a column cuts the middle. */
+const setName = (box: HTMLElement, text: string, title = text): void => {
+  if (box.title !== title) box.title = title
+  if (box.textContent === text) return
+  if (text.length <= 16) return setText(box, text)
+  const middle = graphemes.segment(text).containing(text.length / 2)?.index
+  const [head, tail] = [element("span", "head"), element("span", "tail")]
+  head.append(text.slice(0, middle))
+  tail.append(Object.assign(element("span"), { dir: "ltr", textContent: text.slice(middle) }))
+  box.replaceChildren(head, tail)
 }
 
 /** A narrow column cuts its text. */
-const setLine = (line: HTMLElement, text: string, title = text): void => {
+const setLine = (line: HTMLElement, text: string): void => {
   setText(line, text)
-  if (line.title !== title) line.title = title
+  if (line.title !== text) line.title = text
 }
 
 export class Row {
@@ -66,14 +78,15 @@ export class Row {
   private readonly key = element("div", "key")
   private readonly kind = element("span")
   private readonly button = element("button")
-  private readonly holder = element("span")
+  private readonly holder = element("div", "name")
   private readonly notes = element("small", "waits")
   private readonly heldFor = element("div")
+  private readonly left = element("small")
   private readonly waiting = element("div")
   private readonly queuedFor = element("small")
   private readonly timeline = element("div", "timeline")
   private readonly end = element("span")
-  private readonly endedBy = element("span")
+  private readonly endedBy = element("div", "name")
   private bars: ReadonlyArray<{ readonly bar: HTMLElement; readonly span: Span }> = []
 
   /** `now` is the time of the reading that the row shows. */
@@ -83,11 +96,11 @@ export class Row {
     setText(this.button, "Release…")
     this.button.addEventListener("click", () => release(withAges(this.state, this.now)))
     belowKey.append(this.button, this.kind)
-    belowTimeline.append(this.end, cutAtStart(this.endedBy))
+    belowTimeline.append(this.end, this.endedBy)
     const cells = [
       [this.key, belowKey],
-      [cutAtStart(this.holder), this.notes],
-      [this.heldFor],
+      [this.holder, this.notes],
+      [this.heldFor, this.left],
       [this.waiting, this.queuedFor],
       [this.timeline, belowTimeline]
     ]
@@ -104,7 +117,7 @@ export class Row {
     setText(this.kind, [kind === "readWriteLock" ? "read-write lock" : kind, ...usage ? [usage] : []].join(", "))
     const more = others.length > 0 ? ` and ${others.length} more` : ""
     const holder = [...idle, ...first ? [first.name + more] : []].join(", ") || (isFree(state) ? "free" : "nobody")
-    setLine(this.holder, holder, occupants.map(({ label }) => label).join("\n"))
+    setName(this.holder, holder, occupants.map(({ label }) => label).join("\n"))
     setLine(this.notes, notes)
     setText(this.waiting, waiting === 0 ? "–" : String(waiting))
     this.waiting.classList.toggle("waits", waiting > 0)
@@ -126,12 +139,14 @@ export class Row {
       bar.style.left = `${positionOf(from, now)}%`
       bar.style.width = `${positionOf(until, now) - positionOf(from, now)}%`
     }
-    const { holdings, queues, waiting } = this.state
-    const [first, queue, [what, names]] = [holdings.find(isHeld), queues.at(-1), describeEnds(this.state, now)]
+    const { holdings, occupants, queues, waiting } = this.state
+    const first: Span | undefined = holdings.find(isHeld) ?? occupants.find((one) => one.reservation)?.reservation
+    const [queue, [what, names]] = [queues.at(-1), describeEnds(this.state, now)]
     setText(this.heldFor, first === undefined ? "–" : formatMillis(now - first.from))
+    setLine(this.left, first?.until === undefined ? "" : `${formatMillis(first.until - now)} left`)
     setLine(this.queuedFor, waiting > 0 && queue ? `queue seen for ${formatMillis(now - queue.from)}` : "")
     setLine(this.end, what)
-    setLine(this.endedBy, names)
+    setName(this.endedBy, names)
   }
 
   /** All that the row shows, for the filter. Without its timers, or rows would come and go as those run. */

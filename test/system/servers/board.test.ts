@@ -121,7 +121,12 @@ describe("a release on the board", () => {
     for (const [key, note] of Object.entries(notes)) {
       await Promise.all([shows(page, key, note), shows(page, key, / pid \d+ \((expired|reserved)\)$/)])
       assert.include((await runCli(server.url, ["ls", `shut/${key}`])).stdout, note)
-      await openDialog(page, key).then(() => press(page, "Force"))
+      await openDialog(page, key)
+      if (key === "delayed") {
+        await press(page, "Ask to stop").then(() => says(page, "Asking does not end 1 expired lease"))
+        assert.notInclude(await page.getByRole("status").innerText(), "Asked")
+      }
+      await press(page, "Force")
       await says(page, "Took the key from 1 holder.").then(() => press(page, "Close"))
       assert.isEmpty(await namesOf(`shut/${key}`))
     }

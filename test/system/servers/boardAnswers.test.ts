@@ -47,13 +47,12 @@ describe("a release", () => {
     assert.lengthOf(await holdersOf("viewed"), 1)
   })
 
-  it("A choice of a working holder does not end its later hold, and the dialog of a hold says what follows", async () => {
+  it("A choice of a working holder does not end its later hold, and the dialog of either says what follows", async () => {
     const finish = Latch.makeUnsafe()
     const job = run(Dlock.singleton("nightly", finish.await, { hold: "10 minutes" }))
     const page = await open((await startBoard("nightly", "--release")).url)
     const warning = page.getByRole("dialog").getByText("can then run again")
-    await openDialog(page, "nightly")
-    assert.strictEqual(await warning.count(), 0)
+    await openDialog(page, "nightly").then(() => warning.waitFor())
     Latch.openUnsafe(finish)
     await job.ended.then(() => shows(page, "nightly", "1 reservation"))
     for (const button of ["Ask to stop", "Force"] as const) {

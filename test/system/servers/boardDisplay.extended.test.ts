@@ -16,6 +16,47 @@ const { boardWith, hold, job, locks, namesOf, open, permit, run, server, startBo
 const quiet = { info: () => {}, warn: () => {}, error: () => {} }
 
 describe("what the board shows", () => {
+  it("The page, its title and the dialog name the Redis, the prefix and the keys, but no credentials", async () => {
+    const own = await startRedis({ args: ["--user", "operator", "on", ">s3cret", "~*", "&*", "+@all"] })
+    onTestFinished(() => own.stop())
+    const url = `redis://operator:s3cret@127.0.0.1:${own.port}/2`
+    await using app = DlockPromise.make({ url, prefix: "shop", graceAfterRestart: 0, logger: quiet })
+    await using _ = await app.acquire("orders/1")
+    const board = await startBoardAt(url, "orders/", "--prefix", "shop", "--kind", "lock", "--release")
+    const page = await open(board.url)
+    const address = `127.0.0.1:${own.port}`
+    const scope = `Keys that start with "orders/" of the kind lock in database 2 at ${address} under the prefix "shop"`
+    assert.strictEqual(await page.title(), `${address} · ${scope} · dlock board`)
+    await page.getByRole("banner").getByText(scope).waitFor()
+    await openDialog(page, "orders/1").then(() => page.getByRole("dialog").getByText(scope).waitFor())
+    const changes = await (await fetch(new URL("/changes", board.url))).text()
+    assert.notMatch(await page.content() + changes, /operator|s3cret/)
+  })
+
+  it("A reservation has its age and its end", async () => {
+    await runCli(server.url, ["run", "kept", "--hold", "10m", "--grace-after-restart", "0", "--", "sleep", "2"])
+    const page = await open((await startBoard("kept")).url)
+    const times = /^([\d.]+) s\s+10 min left$/.exec(await page.getByRole("cell").nth(2).innerText())
+    assert.isAtLeast(Number(times?.[1]), 2)
+  })
+
+  it("The rows tell of each loss that it counts, also after a restart of Redis", async () => {
+    const own = await startRedis()
+    onTestFinished(() => own.stop())
+    const page = await open((await startBoardAt(own.url)).url)
+    const take = (ttl: string) =>
+      startCli(own.url, ["run", "pool", "--permits", "4", "--ttl", ttl, "--", "sh", "-c", "echo; exec sleep 60"], {
+        env: { DLOCK_GRACE_AFTER_RESTART: "0" }
+      })
+    const [doomed] = [[take("4s"), take("4s")], take("1m")]
+    await shows(page, "pool", "3 of 4")
+    for (const holder of doomed) holder.kill("SIGKILL")
+    await page.getByText("1 held, 0 waiting, 2 lost").waitFor()
+    await own.restart()
+    await page.getByText("0 held, 0 waiting, 2 lost").waitFor()
+    await shows(page, "pool", /^lost 2 times, .* ago by .*; 1 unknown$/)
+  })
+
   it("When one holder of a busy semaphore is killed, it names that process and counts one loss", async () => {
     for (let i = 0; i < 3; i++) run(Effect.forever(permit("busy", { metadata: "healthy" }, Effect.sleep(150 + 70 * i))))
     const flags = ["--permits", "4", "--ttl", "4s"]
@@ -153,13 +194,14 @@ describe("what the board must not hide", () => {
   /** Whether these characters of an element's text are in the window, and no box cuts them off. */
   const isLegible = (locator: Locator, part: string) =>
     locator.evaluate((element, part) => {
-      const [range, text] = [element.ownerDocument.createRange(), element.firstChild!]
+      const inner = [element, ...element.querySelectorAll("*")].findLast((one) => one.textContent!.includes(part))!
+      const [range, text] = [element.ownerDocument.createRange(), inner.firstChild!]
       const start = text.textContent!.indexOf(part)
       range.setStart(text, start)
       range.setEnd(text, start + part.length)
       const { bottom, left, right, top } = range.getBoundingClientRect()
       return [left + 1, right - 1].every((x) =>
-        element.ownerDocument.elementFromPoint(x, (top + bottom) / 2) === element
+        element.ownerDocument.elementFromPoint(x, (top + bottom) / 2) === inner
       )
     }, part)
 
@@ -200,7 +242,7 @@ describe("what the board must not hide", () => {
     assert.isAtLeast(bar.x + bar.width, line.x + line.width)
   })
 
-  it.each([[100, "100 min"], [151, "2 h 31 min"]])(
+  it.each([[100, "100 min"], [151, "2 h 31 min"], [45 * 24 * 60, "45 d 0 h"]])(
     "A time of %i minutes is whole in each window",
     async (age, text) => {
       const page = await agedBoard(`aged/${age}`, age)
@@ -232,6 +274,37 @@ describe("what the board must not hide", () => {
       await page.setViewportSize({ width, height: 600 })
       for (const name of names) assert.isTrue(await isLegible(name, "x2k4p pid 1"), `${width} px`)
     }
+  })
+
+  it("Long metadata keeps its beginning too", async () => {
+    const metadata = `invoice 4711 ${"of a customer with a long name, ".repeat(6)}attempt 3`
+    const { page } = await boardWith("wordy", metadata)
+    for (const width of [400, 760, 1100]) {
+      await page.setViewportSize({ width, height: 600 })
+      for (const part of ["invoice 4711", "attempt 3"]) {
+        assert.isTrue(await isLegible(page.getByText(metadata), part), `${part} at ${width} px`)
+      }
+    }
+  })
+
+  it("Emoji stay whole, as in `dlock ls` and `dlock inspect`", async () => {
+    const [key, metadata] = ["emoji/❤️🧑‍💻", "🧑‍💻❤️"]
+    const { page } = await boardWith(key, metadata)
+    assert.deepStrictEqual(await keysOf(page), [key])
+    for (const command of ["ls", "inspect"]) {
+      assert.match((await runCli(server.url, [command, key])).stdout, new RegExp(`${key}.*${metadata}`, "s"))
+    }
+  })
+
+  it("A reload keeps the filter, the order and the token", async () => {
+    for (const key of ["reload/a&#", "reload/b"]) job(key, "holder")
+    const page = await open((await startBoard("reload/", "--release")).url)
+    await page.getByLabel("Filter").fill("/a&#")
+    await page.getByLabel("Sort by").selectOption("key")
+    await page.reload()
+    await rowOf(page, "reload/a").getByRole("button").waitFor()
+    assert.deepStrictEqual(await keysOf(page), ["reload/a&#"])
+    assert.strictEqual(await page.getByLabel("Sort by").inputValue(), "key")
   })
 
   it("Metadata that differs in blanks or invisible characters looks different, as in `dlock ls`", async () => {

@@ -1,0 +1,55 @@
+/** How `dlock board` judges the end of a holder when its readings are seconds apart. */
+import { assert, it } from "@effect/vitest"
+import { Dlock } from "effect-dlock"
+import * as Duration from "effect/Duration"
+import * as Effect from "effect/Effect"
+import * as Stream from "effect/Stream"
+import * as TestClock from "effect/testing/TestClock"
+import type { Tracks } from "../../../cli/board/history.js"
+import { observe } from "../../../cli/board/history.js"
+import type { Inspection } from "../../../cli/shared/view.js"
+
+/** Reads every `gap` seconds until the only holder has ended, and tells how. */
+const endOf = <E, R>(gap: number, read: (now: number) => Effect.Effect<ReadonlyArray<Inspection>, E, R>) =>
+  Effect.gen(function*() {
+    let tracks: Tracks = new Map()
+    for (let now = 0;; now += gap * 1000) {
+      tracks = observe(tracks, yield* read(now), { now, previous: now - gap * 1000, isAfterOutage: false })
+      const how = tracks.get("lock k")?.state.holdings[0]?.end?.how
+      if (how !== undefined) return how
+    }
+  })
+
+it.effect("A job that outlasts its `hold` and ends normally is not lost", () =>
+  Effect.gen(function*() {
+    for (const [ttl, work] of [[10, 61], [10, 72], [3, 90]] as const) {
+      for (const gap of [1, 4, 8, 11, 15]) {
+        const options = { ttl: ttl * 1000, hold: 60_000 }
+        yield* Effect.forkChild(Dlock.singleton("k", Effect.sleep(work * 1000), options))
+        const read = () => Effect.andThen(TestClock.adjust(gap * 1000), Stream.runCollect(Dlock.list()))
+        assert.notStrictEqual(yield* endOf(gap, read), "lost", `ttl ${ttl}, work ${work}, gap ${gap}`)
+      }
+    }
+  }).pipe(Effect.provide(Dlock.layerMemory)))
+
+/** What Redis lists of a holder that renews after each third of its ttl, until it is killed. All in seconds. */
+const killed = (ttl: number, hold: number, killedAt: number) => (now: number): ReadonlyArray<Inspection> => {
+  const renewedAt = Math.floor(Math.min(now / 1000, killedAt) / (ttl / 3)) * (ttl / 3)
+  const remaining = Duration.millis(Math.max(hold, renewedAt + ttl) * 1000 - now)
+  const times = { heldFor: Duration.millis(now), remaining, lockDelay: Duration.zero }
+  const holders = [{ ...times, fencingToken: 1, isKept: false, metadata: "", permits: 1, of: 1 }]
+  const lock = { key: "k", kind: "lock", permits: 1, used: 1, waiting: 0, lastFencingToken: 1, holders } as const
+  return Duration.isPositive(remaining) ? [lock] : []
+}
+
+it.effect("A killed holder is lost, with or without a `hold`", () =>
+  Effect.gen(function*() {
+    for (const [ttl, gap, earliest] of [[10, 3, 0], [30, 4, 0], [30, 9, 40]] as const) {
+      for (const hold of [0, 60]) {
+        for (let killedAt = earliest + (earliest > 0 ? hold : 0); killedAt < 130; killedAt += 7) {
+          const read = (now: number) => Effect.succeed(killed(ttl, hold, killedAt)(now))
+          assert.strictEqual(yield* endOf(gap, read), "lost", `ttl ${ttl}, hold ${hold}, killed at ${killedAt}`)
+        }
+      }
+    }
+  }))
