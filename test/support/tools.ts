@@ -14,6 +14,8 @@ interface Tool {
   readonly debian: string
   /** Its packages in releases of Debian that do not have those. */
   readonly olderDebian?: string
+  /** Its package in conda-forge, which is unpacked instead where `micromamba` is installed. */
+  readonly conda?: string
   /** The command that installs it on macOS. */
   readonly macOS?: string
   /** Absent if the tool works only where it is installed. */
@@ -41,6 +43,14 @@ const tools = {
     macOS: "brew install redis",
     // Ubuntu 22.04 has 6.0.
     unpacked: { command: `"$root/usr/bin/redis-server"`, versionFlag: "--version", oldest: "6.2" }
+  },
+  "valkey-server": {
+    programs: ["valkey-server"],
+    debian: "valkey-server valkey-tools",
+    // Debian 12 has none.
+    conda: "valkey-server",
+    macOS: "brew install valkey",
+    unpacked: { command: `"$root/usr/bin/valkey-server"`, versionFlag: "--version" }
   },
   luacheck: {
     programs: ["luacheck"],
@@ -184,7 +194,10 @@ const unpack = (name: Name, { command, oldest, versionFlag }: Unpacked): void =>
   const work = fs.mkdtempSync(path.join(folder, "partial-"))
   try {
     const root = path.join(work, "root")
-    for (const file of download(tools[name], work)) run("dpkg-deb", "--extract", file, root)
+    const tool: Tool = tools[name]
+    if (tool.conda !== undefined && findProgram("micromamba") !== undefined) {
+      run("micromamba", "create", "-qy", "-p", `${root}/usr`, "--override-channels", "-c", "conda-forge", tool.conda)
+    } else for (const file of download(tool, work)) run("dpkg-deb", "--extract", file, root)
     fs.writeFileSync(path.join(root, name), launcher(command), { mode: 0o755 })
     const [version = ""] = /\d+\.[\d.]+/.exec(run(path.join(root, name), versionFlag)) ?? []
     if (oldest !== undefined && version.localeCompare(oldest, "en", { numeric: true }) < 0) {
