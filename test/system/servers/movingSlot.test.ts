@@ -24,10 +24,16 @@ const key = "b"
 
 const setup = (isLent = false, commandTimeout = patience) =>
   Effect.gen(function*() {
-    const { primaries, replicas } = yield* clustered()
+    // With a shorter timeout, a primary on a busy machine can seem to have failed.
+    const { primaries, replicas } = yield* clustered({ args: ["--cluster-node-timeout", "5000"] })
     const [from, to] = [primaries[0]!, primaries[1]!]
     const cluster = { nodes: [{ host: "127.0.0.1", port: from.port }] }
-    const serve = serveCold("", { cluster, isLent, ttl: 9_000, commandTimeout })
+    // A first call can overtake the poll of the grace, and is then sent again. Its tombstone would keep a key from
+    // becoming empty, so that call goes to another slot of the server.
+    const serve = Effect.tap(
+      serveCold("", { cluster, isLent, ttl: 9_000, commandTimeout }),
+      ({ dlock }) => dlock.withLock(Effect.void, "f")
+    )
     const source = yield* clientOf(from.url)
     const keysInSlot = () => source.cluster("GETKEYSINSLOT", slotOf(key), 100)
 
