@@ -22,5 +22,5 @@ it.for(
 )("What is no part of an emoji is escaped (%#)", ([text, shown]) => assert.strictEqual(showKey(text), shown))
 
 it("`dlock top` cuts a line between emoji, which take two columns each", () => {
-  assert.strictEqual(render({ ...empty, notice: "🧑‍💻❤️❤️" }, { columns: 5, rows: 2 })[1], "🧑‍💻❤️")
+  assert.strictEqual(render({ ...empty, notice: "🧑‍💻❤️❤️" }, { columns: 3, rows: 2 })[1], "🧑‍💻")
 })
