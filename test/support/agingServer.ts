@@ -5,12 +5,13 @@ import { Redis } from "./lua/redis.js"
 
 export const makeAgingServer = (millis: () => number) => {
   /** With a `node` it belongs to a cluster. The uptime is negative after the clock has stepped back. */
-  const about = { run: "a", former: "00", history: "1", node: "", uptimeSeconds: -5 }
+  const about = { run: "a", former: "00", history: "1", node: "", role: "master", uptimeSeconds: -5 }
   const info = () =>
     [
       `redis_mode:${about.node === "" ? "standalone" : "cluster"}`,
       `run_id:${about.run}`,
       `uptime_in_seconds:${about.uptimeSeconds}`,
+      `role:${about.role}`,
       `master_replid:${about.history}`,
       `master_replid2:${about.former}\r\n`
     ].join("\r\n")

@@ -124,6 +124,12 @@ export const mutations: ReadonlyArray<Mutation> = [
     ["a process counts from the uptime of a standby", "R42", "isAfter and usedAt or now", "now - uptime"],
     ["a former primary vouches for its successor", "R42", "\"role:slave\"", "\"role:none\""],
     ["a process stays with a replica that it does not recognize", "R42", "if needsPrimary then", "if false then"],
+    [
+      "a new note lacks the evidence",
+      "R42",
+      "node, text(replacedAt) }",
+      "node, text(notedRun and replacedAt or 0) }"
+    ],
     ["an address that comes back keeps its watched time", "R42", "if knewOther then", "if false then"],
     ["the longest grace is lost with the data", "R42", "isKnown and isNoted and 0 or known.graceMillis", "0"]
   ]),
@@ -141,6 +147,10 @@ export const mutations: ReadonlyArray<Mutation> = [
       "true\n      return endPoll"
     ],
     ["evidence does not end a waiver", "R42", " && state.server.since > -Infinity ?", " ?"]
+  ]),
+  ...inRedis("grace/graceStore.ts", [
+    ["a grant does not show that the server was still there", "R42", "answer._tag === \"Granted\"", "false"],
+    ["a renewal does not show that the server was still there", "R42", "_tag === \"Held\"", "false"]
   ]),
   ...inRedis("grace/graces.ts", [
     ["a successor starts without memory", "R42", "if (former && !were.has(name))", "if (former && false)"]

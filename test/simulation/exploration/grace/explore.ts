@@ -1,8 +1,7 @@
 /** Checks the grace in every state of the model, breadth first, so a failure prints its shortest trace. */
 import { assert } from "@effect/vitest"
-import type { Policy } from "../../../../src/internal/redis/grace/graceMachine.js"
-import type { Fate, Move, World } from "./model.js"
-import { begin, graceMillis, incidents, keyOf, Play, tickMillis } from "./model.js"
+import type { Fate, Move, Policies, World } from "./model.js"
+import { afterDemotion, begin, graceMillis, incidents, keyOf, Play, tickMillis } from "./model.js"
 import { now } from "./scripts.js"
 
 /** Why a server may grant too early, and words of its row in docs/guarantees.md. */
@@ -10,27 +9,27 @@ export const excuses = {
   FirstUse: "A new process is first on a server without",
   Uptime: "A new process is first on a standby",
   UsedBefore: "a server that was used before",
+  LongerTtl: "Programs with different `ttl`s",
   Blind: "has no grace period"
 }
 
 type Excuse = keyof typeof excuses
 
-/** Those that the exploration must reach. */
-export const excusesOf = ({ trusts }: Policy): Array<string> => trusts ? Object.keys(excuses).sort() : ["UsedBefore"]
-
-const excuseOf = ({ policy, world: { server, turns, processes } }: Play, at: number): Excuse | undefined => {
-  const { saw, state } = processes[at]!
+const excuseOf = (play: Play, at: number): Excuse | undefined => {
+  const { policies, world: { lackedLongest, replacedAt, server, turns } } = play
+  const [{ gap, knowsLongest, saw, state }, { millis, trusts }] = [play.process(at), policies[at]!]
   if (state.blind) return server.forbidsNote ? "Blind" : undefined
+  const hasWaitedOwn = millis < graceMillis && now - replacedAt >= millis
+  if (hasWaitedOwn && lackedLongest && !knowsLongest) return "LongerTtl"
   const lastTurn = turns.lastIndexOf(server.life, -2)
   if (saw.some((turn) => turn > lastTurn && turns[turn] !== server.life)) return undefined
   if (lastTurn >= 0 || server.wasInUse) return "UsedBefore"
-  if (!policy.trusts) return undefined
-  return server.lackedNote ? "FirstUse" : server.wasStandby ? "Uptime" : undefined
+  return trusts ? gap : undefined
 }
 
-/** Without further incidents, each process is served one grace after its first contact. */
-const recovers = (world: World, policy: Policy): boolean => {
-  const play = new Play(world, policy)
+/** Without further incidents, each process is served one grace after its first contact with the primary. */
+const recovers = (world: World, policies: Policies): boolean => {
+  const [play, [policy]] = [new Play(world, policies), policies]
   const lockAll = () => [0, 1].map((at) => play.lock(at) || play.lock(at))
   for (const at of [0, 1]) {
     play.catchUp(at)
@@ -42,19 +41,26 @@ const recovers = (world: World, policy: Policy): boolean => {
   return lockAll().every(Boolean) || !policy.trusts && world.server.forbidsNote === true
 }
 
-export const policies = {
-  "the default": { millis: graceMillis, trusts: true, losesWithData: false },
-  "a duration": { millis: graceMillis, trusts: false, losesWithData: false },
-  "a quorum": { millis: graceMillis, trusts: false, losesWithData: true }
+const byDefault = { millis: graceMillis, trusts: true, losesWithData: false }
+const [duration, quorum] = [{ ...byDefault, trusts: false }, { ...byDefault, trusts: false, losesWithData: true }]
+
+/** The policies of the two processes, and the excuses that they need. A duration must be the same in all processes. */
+export const setups: Record<string, readonly [Policies, ReadonlyArray<Excuse>]> = {
+  "the default": [[byDefault, byDefault], ["Blind", "FirstUse", "Uptime", "UsedBefore"]],
+  "the default and different `ttl`s": [
+    [{ ...byDefault, millis: tickMillis }, byDefault],
+    ["Blind", "FirstUse", "LongerTtl", "Uptime", "UsedBefore"]
+  ],
+  "a duration": [[duration, duration], ["UsedBefore"]],
+  "a quorum": [[quorum, quorum], ["UsedBefore"]]
 }
 
 /** Late and lost polls count as incidents. Returns the excuses that were needed. */
-export const explore = (policy: Policy, incidentsMax: number) => {
+export const explore = (policies: Policies, incidentsMax: number) => {
   const reached = new Set<Excuse>()
   let violation: string | undefined
   const lock = (at: number, fate: Fate) => (play: Play) => {
-    // The worst case is that the former server has granted until its last moment.
-    if (!play.lock(at, fate) || play.world.replacedAt <= now - graceMillis) return
+    if (!play.lock(at, fate) || play.world.heldMillis === 0) return
     const excuse = excuseOf(play, at)
     if (excuse === undefined) violation = "the server grants within a grace of another one, without an excuse"
     else reached.add(excuse)
@@ -72,20 +78,24 @@ export const explore = (policy: Policy, incidentsMax: number) => {
       [`${at} starts anew`, (play) => play.restart(at)]
     ])
   ]
-  const all = [
+  const badPolls = (["arrives late", "is answered late", "loses its reply"] as const).flatMap(polls)
+  const movesIn = (world: World): ReadonlyArray<Move> => [
     ...ordinary,
-    ...incidents,
-    ...(["arrives late", "is answered late", "loses its reply"] as const).flatMap(polls)
+    ...world.demoted ? afterDemotion : world.incidents < incidentsMax ? incidents : [],
+    ...world.incidents < incidentsMax ? badPolls : []
   ]
-  const queue = [{ world: begin(policy), trace: "" }]
+  const queue = [{ world: begin(policies), trace: "" }]
   const known = new Set<string>()
   for (const { trace, world } of queue) {
-    if (!recovers(world, policy)) assert.fail(`${trace}\na process waits for too long, or without a cause`)
-    for (const [name, run] of world.incidents < incidentsMax ? all : ordinary) {
-      const play = new Play(world, policy)
+    if (!world.demoted && !recovers(world, policies)) {
+      assert.fail(`${trace}\na process waits for too long, or without a cause`)
+    }
+    for (const [name, run] of movesIn(world)) {
+      const play = new Play(world, policies)
       run(play)
       if (violation !== undefined) assert.fail(`${trace}\n${name}\n${violation}`)
-      const key = keyOf(play.world, policy, play.world.incidents < incidentsMax)
+      if (play.world === world) continue
+      const key = keyOf(play.world, policies, play.world.incidents < incidentsMax)
       if (!known.has(key)) queue.push({ world: play.world, trace: `${trace}\n${name}` })
       known.add(key)
     }

@@ -1,13 +1,13 @@
 /** R42 (restart grace): a server grants within a grace of another only with an excuse, and no grace lasts for good. */
 import { assert, it } from "@effect/vitest"
 import * as fs from "node:fs"
-import { excuses, excusesOf, explore, policies } from "./explore.js"
+import { excuses, explore, setups } from "./explore.js"
 
-it.for(Object.entries(policies))(
+it.for(Object.entries(setups))(
   "G117, R42: With %s, the grace is safe and ends, in every state around one incident",
-  ([, policy]) => {
-    const { reached, states } = explore(policy, 1)
-    assert.deepStrictEqual(reached, excusesOf(policy))
+  ([, [policies, needed]]) => {
+    const { reached, states } = explore(policies, 1)
+    assert.deepStrictEqual(reached, needed)
     assert.isAbove(states, 4_000)
   }
 )

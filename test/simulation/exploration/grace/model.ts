@@ -1,6 +1,6 @@
 /**
  * One place, the servers that follow each other there, and two processes that run the shipped machine and scripts. A
- * process that makes no move is frozen. A grace lasts two ticks, and each incident takes one.
+ * process that makes no move is frozen. The longest grace lasts two ticks, and each incident takes one.
  */
 import type { Input, Policy, State } from "../../../../src/internal/redis/grace/graceMachine.js"
 import * as Machine from "../../../../src/internal/redis/grace/graceMachine.js"
@@ -18,11 +18,21 @@ type Pending =
   | { readonly request: ReturnType<typeof Machine.pollInput> }
   | { readonly reply: Age; readonly turn: number }
 
+/** Those of the two processes. They differ at most in their length. */
+export type Policies = readonly [Policy, Policy]
+
+/** Why a new process cannot tell when a server got the place: it has no note, or it ran long before that. */
+type Gap = "FirstUse" | "Uptime" | undefined
+
 export interface Process {
   readonly state: State
   readonly late?: Pending | undefined
-  /** The turns in which it has got an answer from the server of the time. */
+  /** For the excuses: the turns in which it has got an answer from the server of the time. */
   readonly saw: ReadonlyArray<number>
+  /** The server's gap when this process first met it, unless it knew another server. */
+  readonly gap: Gap
+  /** Whether a note has told it of a longer grace than its own. */
+  readonly knowsLongest: boolean
 }
 
 export interface Placed extends Server {
@@ -31,41 +41,62 @@ export interface Placed extends Server {
   readonly forbidsNote?: boolean
   /** What an old snapshot, or a replica that lags, still has. */
   readonly firstNote: Note | undefined
-  /** For the excuses: whether it has ever lacked a note, and whether it ran long before it got the address. */
-  readonly lackedNote: boolean
-  readonly wasStandby: boolean
+  /** For the excuses. The gap closes when a process that has none writes the note. */
+  readonly gap: Gap
   readonly wasInUse?: boolean
 }
 
 export interface World {
+  /** The primary. */
   readonly server: Placed
+  /** A former primary that is now a replica of `server`, but still has the address and the sockets. */
+  readonly demoted: Pick<Server, "run" | "startedAt"> | undefined
   /** A server that still runs, and that the address can return to. */
   readonly former: Placed | undefined
   /** The lives of the servers that have had the place, one for each turn. */
   readonly turns: ReadonlyArray<string>
-  /** Until then, the server of the previous turn may have granted. */
+  /** When this turn began. In the worst case, the previous server has granted until then. */
   readonly replacedAt: number
+  /** How much longer the leases of earlier turns can last. */
+  readonly heldMillis: number
+  /** The longest lease of this turn. Somebody may always hold one of the shorter kind. */
+  readonly leaseMillis: number
+  /** Whether this turn began without the longest grace in the note, or has lost it since. */
+  readonly lackedLongest: boolean
   readonly processes: ReadonlyArray<Process>
   readonly incidents: number
 }
 
 export type Fate = "is prompt" | "arrives late" | "is answered late" | "loses its reply"
 
-const newProcess = (policy: Policy): Process => ({ state: Machine.initial(policy), saw: [] })
+const newProcess = (policy: Policy): Process => ({
+  ...{ state: Machine.initial(policy), late: undefined },
+  ...{ saw: [], gap: undefined, knowsLongest: false }
+})
 
 const newServer = (name: string, note: Note | undefined, startedAt = now): Placed => ({
-  ...{ run: name, former: "0", history: `h${name}`, life: name, startedAt },
-  ...{ note, firstNote: note, lackedNote: note === undefined, wasStandby: startedAt < now }
+  ...{ run: name, former: "0", history: `h${name}`, life: name, role: "master", startedAt },
+  ...{ note, firstNote: note, gap: note === undefined ? "FirstUse" : startedAt < now ? "Uptime" : undefined }
 })
 
-export const begin = (policy: Policy): World => ({
-  ...{ server: newServer("a", undefined, runsLong), former: undefined, turns: ["a"], replacedAt: -Infinity },
-  ...{ processes: [newProcess(policy), newProcess(policy)], incidents: 0 }
+const shortestOf = ([one, other]: Policies): number => Math.min(one.millis, other.millis)
+
+export const begin = (policies: Policies): World => ({
+  ...{ server: newServer("a", undefined, runsLong), demoted: undefined, former: undefined, turns: ["a"] },
+  ...{ replacedAt: -Infinity, heldMillis: 0, leaseMillis: shortestOf(policies), lackedLongest: true },
+  ...{ processes: policies.map(newProcess), incidents: 0 }
 })
+
+interface Handover {
+  /** What the processes notice of it. */
+  readonly brings?: "new sockets" | "a new address" | "nothing"
+  /** What becomes of the server, unless it is gone. */
+  readonly leaves?: "a primary" | "a replica"
+}
 
 /** Changes a world step by step. */
 export class Play {
-  constructor(public world: World, readonly policy: Policy) {}
+  constructor(public world: World, readonly policies: Policies) {}
 
   process(at: number): Process {
     return this.world.processes[at]!
@@ -76,15 +107,16 @@ export class Play {
   }
 
   private see(at: number, turn: number): void {
-    this.change(at, { saw: [...new Set([...this.process(at).saw, turn])].sort() })
+    const { saw } = this.process(at)
+    if (!saw.includes(turn)) this.change(at, { saw: [...saw, turn].sort() })
   }
 
   private apply(at: number, input: Input, fate: Fate = "is prompt"): void {
-    const [state, actions] = Machine.step(this.policy, this.process(at).state, input, now)
+    const [state, actions] = Machine.step(this.policies[at]!, this.process(at).state, input, now)
     // A timer can fire at any time here, and the first use of a lock is the only one that counts.
     this.change(at, { state: { ...state, pollAt: 0 } })
     if (!actions.includes("Poll")) return
-    const request = Machine.pollInput(this.policy, state, now)
+    const request = Machine.pollInput(this.policies[at]!, state, now)
     if (fate !== "is prompt") this.world = { ...this.world, incidents: this.world.incidents + 1 }
     if (fate === "arrives late") this.change(at, { late: { request } })
     else this.deliver(at, { request }, fate)
@@ -93,12 +125,18 @@ export class Play {
   private deliver(at: number, pending: Pending, fate: Fate): void {
     if ("reply" in pending) {
       this.see(at, pending.turn)
+      if (pending.reply.graceMillis > this.policies[at]!.millis) this.change(at, { knowsLongest: true })
       return this.apply(at, pending.reply)
     }
-    const { server, turns } = this.world
+    const [{ demoted, server, turns }, { isReadOnly, known }] = [this.world, pending.request]
     if (server.forbidsNote) return this.apply(at, { _tag: "Refused", why: "NOPERM" })
-    const [reply, note] = age(identityOf(server), pending.request)
-    this.world = { ...this.world, server: { ...server, note } }
+    const result = age(addressed(this.world), pending.request)
+    if (result === undefined) return this.apply(at, { _tag: "Unanswered" })
+    const { note, reply } = result
+    const knewOther = !reply.isKnown && known.unseenMillis >= 0
+    if (!reply.isKnown) this.change(at, { gap: knewOther ? undefined : server.gap })
+    const gap = (knewOther || !isReadOnly) && this.process(at).gap === undefined ? undefined : server.gap
+    if (demoted === undefined) this.world = { ...this.world, server: { ...server, note, gap } }
     const answered = { reply, turn: turns.length - 1 }
     if (fate === "loses its reply") this.apply(at, { _tag: "Unanswered" })
     else if (fate === "is answered late") this.change(at, { late: answered })
@@ -107,8 +145,9 @@ export class Play {
 
   catchUp(at: number): void {
     const { late } = this.process(at)
+    if (late === undefined) return
     this.change(at, { late: undefined })
-    if (late !== undefined) this.deliver(at, late, "is prompt")
+    this.deliver(at, late, "is prompt")
   }
 
   poll(at: number, fate: Fate): void {
@@ -118,30 +157,59 @@ export class Play {
   /** Asks for a free lock, as graceStore.ts does. Returns whether it was granted. */
   lock(at: number, fate: Fate = "is prompt"): boolean {
     this.apply(at, { _tag: "Use" }, fate)
-    const [{ policy, world: { server, turns } }, { state: sentIn }] = [this, this.process(at)]
-    const isGranted = grants(identityOf(server), [Machine.argument(policy, sentIn, now), policy.losesWithData])
+    const [policy, { state: sentIn }] = [this.policies[at]!, this.process(at)]
+    const { demoted, leaseMillis, turns } = this.world
+    if (!grants(addressed(this.world), [Machine.argument(policy, sentIn, now), policy.losesWithData])) {
+      this.apply(at, { _tag: "Unrecognized", sentIn }, fate)
+      return false
+    }
+    // A replica refuses the write.
+    if (demoted !== undefined) return false
+    this.world = { ...this.world, leaseMillis: Math.max(leaseMillis, policy.millis) }
     // A blind process cannot tell who has granted.
-    if (isGranted && !sentIn.blind) this.see(at, turns.length - 1)
-    this.apply(at, isGranted ? { _tag: "Served", sentAt: now } : { _tag: "Unrecognized", sentIn }, fate)
-    return isGranted
+    if (!sentIn.blind) this.see(at, turns.length - 1)
+    this.apply(at, { _tag: "Served", sentAt: now }, fate)
+    return true
   }
 
   restart(at: number): void {
-    this.change(at, { ...newProcess(this.policy), late: undefined })
+    this.change(at, newProcess(this.policies[at]!))
   }
 
-  /** `next` gets the server that has the place a tick later. */
-  replace(next: (server: Placed, name: string) => Placed, { hasNewAddress = false, keepsRunning = false } = {}): void {
+  /** An incident. `next` gets the server that has the place a tick later. */
+  replace(next: (server: Placed, name: string) => Placed, handover?: Handover): void {
     this.tick()
-    const { former, incidents, server, turns } = this.world
-    const placed = next(server, "bcdefg"[incidents]!)
-    this.world = { ...this.world, server: placed, former: keepsRunning ? server : former, incidents: incidents + 1 }
-    if (placed.life === server.life) return
-    this.world = { ...this.world, turns: [...turns, placed.life], replacedAt: now }
-    for (const [at, { state }] of this.world.processes.entries()) {
-      if (hasNewAddress) this.change(at, { state: Machine.initial(this.policy), late: undefined })
-      this.apply(at, hasNewAddress ? { _tag: "Succeeded", former: state } : { _tag: "Connected", isIdentified: true })
+    const { incidents, server } = this.world
+    this.world = { ...this.world, incidents: incidents + 1 }
+    this.handOver(next(server, "bcdefg"[incidents]!), handover)
+  }
+
+  handOver(next: Placed, { brings = "new sockets", leaves }: Handover = {}): void {
+    const { former, heldMillis, lackedLongest, leaseMillis, server, turns } = this.world
+    const isSame = next.life === server.life
+    this.world = {
+      ...{ ...this.world, server: next, former: leaves === "a primary" ? server : former },
+      demoted: leaves === "a replica" ? { run: server.run, startedAt: server.startedAt } : undefined,
+      lackedLongest: isSame && lackedLongest || next.note?.graceMillis !== graceMillis
     }
+    if (isSame) return
+    this.world = {
+      ...{ ...this.world, turns: [...turns, next.life], replacedAt: now },
+      ...{ heldMillis: Math.max(heldMillis, leaseMillis), leaseMillis: shortestOf(this.policies) }
+    }
+    for (const at of this.world.processes.keys()) this.change(at, { gap: undefined })
+    if (brings === "new sockets") this.connect()
+    if (brings !== "a new address") return
+    for (const [at, { state }] of this.world.processes.entries()) {
+      this.change(at, { state: Machine.initial(this.policies[at]!), late: undefined })
+      this.apply(at, { _tag: "Succeeded", former: state })
+    }
+  }
+
+  /** All processes get new sockets, which lead to the primary. */
+  connect(): void {
+    this.world = { ...this.world, demoted: undefined }
+    for (const at of this.world.processes.keys()) this.apply(at, { _tag: "Connected", isIdentified: true })
   }
 
   /** Beyond a grace, only the order of times matters. So they move together, which keeps the states finite. */
@@ -156,9 +224,12 @@ export class Play {
   }
 }
 
-const identityOf = ({ former, history, note, run, startedAt }: Server): Server => ({
-  ...{ run, former, history, startedAt, note }
-})
+/**
+ * The server at the address. After a full synchronization, a replica has its primary's history and no former one, so it
+ * resembles both the primary that it was and the one that it follows.
+ */
+const addressed = ({ demoted, server: { former, history, note, role, run, startedAt } }: World): Server =>
+  demoted ? { ...demoted, former: "0", history, note, role: "slave" } : { run, former, history, startedAt, note, role }
 
 /** Applies `older` to the times that are compared with each other, and makes the others a tick older, up to a grace. */
 const withTimes = (world: World, older: (at: number) => number): World => {
@@ -179,8 +250,8 @@ const withTimes = (world: World, older: (at: number) => number): World => {
     ...one,
     ...{ createdAt: creation(one.createdAt), replacedAt: date(one.replacedAt) }
   })
-  const process = ({ late, saw, state }: Process): Process => ({
-    saw,
+  const process = ({ gap, knowsLongest, late, saw, state }: Process): Process => ({
+    ...{ saw, gap, knowsLongest },
     late: late &&
       ("reply" in late
         ? { ...late, reply: dated(late.reply) }
@@ -195,7 +266,9 @@ const withTimes = (world: World, older: (at: number) => number): World => {
   return {
     ...world,
     ...{ server: server(world.server), former: world.former && server(world.former) },
-    ...{ replacedAt: start(world.replacedAt), processes: world.processes.map(process) }
+    demoted: world.demoted && { ...world.demoted, startedAt: start(world.demoted.startedAt, runsLong) },
+    ...{ replacedAt: start(world.replacedAt), heldMillis: Math.max(0, world.heldMillis - tickMillis) },
+    processes: world.processes.map(process)
   }
 }
 
@@ -209,8 +282,17 @@ const data = {
 
 const promoted = (server: Placed, name: string, note: Note | undefined): Placed => ({
   ...newServer(name, note, runsLong),
-  ...{ former: server.history, wasStandby: false }
+  ...{ former: server.history, gap: note === undefined ? "FirstUse" : undefined }
 })
+
+/** How a demotion ends. That belongs to the same incident, and no other server is replaced meanwhile. */
+export const afterDemotion: ReadonlyArray<Move> = [
+  ["the address follows the primary", (play) => play.connect()],
+  ["the demoted server is promoted again", (play) => {
+    const { demoted, server } = play.world
+    play.handOver({ ...promoted(server, `${server.life}2`, server.note), ...demoted }, { brings: "nothing" })
+  }]
+]
 
 export const incidents: ReadonlyArray<Move> = [
   ...Object.entries(data).flatMap(([what, noteOf]): ReadonlyArray<Move> => [
@@ -218,21 +300,23 @@ export const incidents: ReadonlyArray<Move> = [
     [`a replica with ${what} is promoted`, (play) => play.replace((one, name) => promoted(one, name, noteOf(one)))],
     [
       `the address moves to a standby with ${what}`,
-      (play) => play.replace((server, name) => newServer(name, noteOf(server), runsLong), { keepsRunning: true })
-    ]
+      (play) => play.replace((server, name) => newServer(name, noteOf(server), runsLong), { leaves: "a primary" })
+    ],
+    [`it is demoted, and follows a former replica with ${what}`, (play) =>
+      play.replace((one, name) => promoted(one, name, noteOf(one)), { brings: "nothing", leaves: "a replica" })]
   ]),
   ["the address moves to an old server that is in use", (play) =>
     play.replace((_, name) => {
       const note = { run: name, former: "0", history: `h${name}`, replacedAt: 0, watchedMillis: graceMillis }
-      return { ...newServer(name, { ...note, createdAt: now - tickMillis }, 0), wasInUse: true }
-    }, { keepsRunning: true })],
+      return { ...newServer(name, { ...note, createdAt: now - tickMillis, graceMillis }, 0), wasInUse: true }
+    }, { leaves: "a primary" })],
   [
     "a successor without data appears at a new address",
-    (play) => play.replace((server, name) => promoted(server, name, undefined), { hasNewAddress: true })
+    (play) => play.replace((server, name) => promoted(server, name, undefined), { brings: "a new address" })
   ],
   [
     "the address comes back",
-    (play) => play.world.former && play.replace(() => play.world.former!, { keepsRunning: true })
+    (play) => play.world.former && play.replace(() => play.world.former!, { leaves: "a primary" })
   ],
   [
     "it restarts, and forbids the note",
@@ -241,40 +325,45 @@ export const incidents: ReadonlyArray<Move> = [
   ["the note is flushed, or leaves with its slot", (play) =>
     play.replace((server, name) => ({
       ...server,
-      ...{ note: undefined, lackedNote: true, life: play.policy.losesWithData ? name : server.life }
+      ...{ note: undefined, gap: "FirstUse", life: play.policies[0].losesWithData ? name : server.life }
     }))],
-  [
-    "it forgets its former primary, and gets a new history",
-    (play) =>
-      play.replace((server, name) => ({
-        ...{ ...server, former: "0", history: `h${name}` },
-        // Nothing shows any more that it has not had the address since its start.
-        wasStandby: server.wasStandby || server.former !== "0"
-      }))
-  ]
+  ["it forgets its former primary, and gets a new history", (play) => {
+    // That takes an hour without a replica, which is longer than any grace.
+    play.tick()
+    play.replace((server, name) => ({ ...server, former: "0", history: `h${name}` }))
+  }]
 ]
 
 /**
  * The same for worlds that differ only in the order of their processes, or in what nothing reads again. The time at which
  * a process has seen a server is only compared with the dates of notes, and the start of the server.
  */
-export const keyOf = (world: World, { trusts }: Policy, hasIncidentsLeft: boolean): string => {
-  const { former, processes, server } = world
+export const keyOf = (world: World, policies: Policies, hasIncidentsLeft: boolean): string => {
+  const [{ demoted, former, heldMillis, processes, server }, [{ trusts }]] = [world, policies]
+  const differ = shortestOf(policies) < graceMillis
+  const mayReplace = hasIncidentsLeft || demoted !== undefined
+  const mayNeedExcuse = mayReplace || heldMillis > 0
   const note = (one: Note | undefined) =>
-    one &&
-    `${one.run} ${one.former} ${one.createdAt} ${one.replacedAt} ${trusts || Math.min(graceMillis, one.watchedMillis)}`
+    one && `${one.run} ${one.former} ${one.createdAt} ${one.replacedAt} ${differ && one.graceMillis} ` +
+      (trusts ? "" : Math.min(graceMillis, one.watchedMillis))
   const placed = (one: Placed | undefined) =>
     one && `${one.life} ${one.run} ${one.former} ${one.history} ${one.forbidsNote} ${one.wasInUse} ${note(one.note)} ` +
-      (trusts ? `${one.startedAt} ${one.lackedNote} ${one.wasStandby}` : "")
+      (trusts ? `${one.startedAt} ${heldMillis > 0 && one.gap}` : "")
   const notes = [server.note, hasIncidentsLeft ? former?.note : undefined]
   const dates = [
     now,
     server.startedAt,
     ...notes.flatMap((one) => one ? [one.createdAt, one.replacedAt] : [])
   ]
-  const process = ({ late, saw, state: { blind, doubt, poll, seenAt, server: known, usedAt } }: Process) =>
-    `${JSON.stringify(late)} ${saw} ${blind} ${doubt} ${poll} ${trusts && usedAt} ${dates.map((at) => seenAt < at)} ` +
-    (known?.run === server.run || hasIncidentsLeft ? `${known?.id} ${known?.since} ${known?.replacedAt}` : !known)
-  return `${world.turns} ${world.incidents} ${world.replacedAt} ${placed(server)} ${processes.map(process).sort()} ` +
+  const process = ({ gap, knowsLongest, late, saw, state }: Process, at: number) => {
+    const { blind, doubt, poll, seenAt, server: known, usedAt } = state
+    return `${JSON.stringify(late)} ${blind} ${doubt} ${poll} ${trusts && usedAt} ${dates.map((at) => seenAt < at)} ` +
+      `${mayNeedExcuse && saw} ${trusts && heldMillis > 0 && gap} ` +
+      (differ ? `${at} ${known?.graceMillis} ${mayNeedExcuse && knowsLongest} ` : "") +
+      (known?.run === server.run || mayReplace ? `${known?.id} ${known?.since} ${known?.replacedAt}` : !known)
+  }
+  return `${world.turns} ${world.incidents} ${heldMillis} ${placed(server)} ${processes.map(process).sort()} ` +
+    (differ && mayNeedExcuse ? `${world.replacedAt} ${world.lackedLongest} ${mayReplace && world.leaseMillis} ` : "") +
+    (demoted ? `${demoted.run} ${demoted.startedAt} ` : "") +
     (hasIncidentsLeft ? `${note(server.firstNote)} ${placed(former)}` : "")
 }

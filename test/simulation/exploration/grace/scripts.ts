@@ -14,6 +14,7 @@ export interface Note {
   readonly watchedMillis: number
   /** 0 without evidence. */
   readonly replacedAt: number
+  readonly graceMillis: number
 }
 
 export interface Server {
@@ -23,21 +24,16 @@ export interface Server {
   readonly history: string
   readonly startedAt: number
   readonly note: Note | undefined
+  readonly role: "master" | "slave"
 }
 
-const running = ({ former, history, note, run, startedAt }: Server) => {
+const running = ({ former, history, note, role, run, startedAt }: Server) => {
   const server = makeAgingServer(() => now)
-  Object.assign(server.about, { run, former, history, uptimeSeconds: (now - startedAt) / 1_000 })
+  Object.assign(server.about, { run, former, history, role, uptimeSeconds: (now - startedAt) / 1_000 })
   if (note === undefined) return server
   const age = `${note.run} ${note.former} ${note.createdAt}001 ${note.watchedMillis}`
-  server.redis.call(
-    "HSET",
-    "note",
-    "age",
-    age,
-    "seen",
-    `${note.run} ${note.former} ${note.history}  ${note.replacedAt}`
-  )
+  const seen = `${note.run} ${note.former} ${note.history}  ${note.replacedAt}`
+  server.redis.call("HSET", "note", "age", age, "seen", seen, "grace", `${note.graceMillis}`)
   return server
 }
 
@@ -50,14 +46,20 @@ const once = <Input, A>(run: (server: Server, input: Input) => A) => {
   }
 }
 
-export const age = once((server: Server, input: Omit<Lua.AgeInput, "keys">): readonly [Lua.Age, Note | undefined] => {
+/** The answer and the note after it, or `undefined` if a replica has turned the poll away. */
+export const age = once((server: Server, input: Omit<Lua.AgeInput, "keys">) => {
   const { age, redis } = running(server)
-  const answer = age({ ...input, keys: ["note"] })
-  if (answer._tag !== "Age") throw new Error(answer._tag)
-  const fields = ["age", "seen"].flatMap((field) => String(redis.call("HGET", "note", field)).split(" "))
-  const [run = "", former = "", createdAt = "", watched, , , history = "", , replacedAt] = fields
-  const times = { createdAt: Number(createdAt.slice(0, -3)), watchedMillis: Number(watched) }
-  return [answer, run === "null" ? undefined : { run, former, history, ...times, replacedAt: Number(replacedAt) }]
+  const result = Result.try(() => age({ ...input, keys: ["note"] }))
+  if (server.role === "slave" && (Result.isFailure(result) || result.success._tag === "Replica")) return undefined
+  const reply = Result.getOrThrow(result)
+  if (reply._tag !== "Age") throw new Error(reply._tag)
+  const fields = ["age", "seen", "grace"].flatMap((field) => String(redis.call("HGET", "note", field)).split(" "))
+  const [run = "", former = "", createdAt = "", watched, , , history = "", , replacedAt, grace] = fields
+  const note: Note | undefined = run === "null" ? undefined : {
+    ...{ run, former, history, createdAt: Number(createdAt.slice(0, -3)), watchedMillis: Number(watched) },
+    ...{ replacedAt: Number(replacedAt), graceMillis: Number(grace) }
+  }
+  return { reply, note }
 })
 
 const request: Lua.AcquireInput = {
@@ -66,7 +68,7 @@ const request: Lua.AcquireInput = {
   ...{ wait: false, subscribed: true, isProven: false }
 }
 
-/** Whether a free lock is granted. */
+/** Whether the script grants a free lock, if the server lets it write. */
 export const grants = once((server: Server, [argument, readsNote]: readonly [string | undefined, boolean]) => {
   const keys = [...Lua.acquire.keys(request), ...readsNote ? ["note"] : []]
   const args = [...Lua.acquire.args(request).map(String), "highwater", ...argument === undefined ? [] : [argument]]
