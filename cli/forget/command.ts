@@ -4,10 +4,10 @@ import * as Command from "effect/cli/Command"
 import * as Console from "effect/Console"
 import * as Effect from "effect/Effect"
 import * as Dlock from "../../src/Dlock.js"
+import { escaped } from "../../src/internal/util/listed.js"
 import { toJson } from "../shared/json.js"
 import { printWhereLooked } from "../shared/place.js"
 import { connected, dlock } from "../shared/settings.js"
-import { escaped } from "../shared/text.js"
 
 const input = { id: Argument.String("id").pipe(Argument.withDescription("The id that the program passes to fanout")) }
 

@@ -2,9 +2,9 @@
 import * as Console from "effect/Console"
 import * as Effect from "effect/Effect"
 import * as Dlock from "../../src/Dlock.js"
+import { escaped } from "../../src/internal/util/listed.js"
 import type { Kind } from "../../src/Operations.js"
 import { lockKinds } from "../shared/flags.js"
-import { escaped } from "../shared/text.js"
 
 const names: Record<Kind, string> = {
   lock: "a plain lock",

@@ -4,9 +4,9 @@ import * as Logger from "effect/Logger"
 import type * as Redacted from "effect/Redacted"
 import * as References from "effect/References"
 import type { BackendError } from "../../src/DlockError.js"
+import { escaped } from "../../src/internal/util/listed.js"
 import * as RedisLayer from "../../src/RedisLayer.js"
 import { formatError } from "./errors.js"
-import { escaped } from "./text.js"
 
 const subject = "effect-dlock: option `url`"
 

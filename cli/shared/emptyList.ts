@@ -1,11 +1,11 @@
 /** Explains a list without entries. */
 import * as Effect from "effect/Effect"
 import type * as Dlock from "../../src/Dlock.js"
+import { escaped } from "../../src/internal/util/listed.js"
 import type { Place } from "./otherPrefixes.js"
 import { findPrefixes } from "./otherPrefixes.js"
 import { whereLooked } from "./place.js"
 import { dlock } from "./settings.js"
-import { escaped } from "./text.js"
 
 const describePrefix = ({ keyPrefix, prefix }: Place): string => {
   const name = `"${escaped(prefix)}"`

@@ -2,7 +2,7 @@
 import * as Console from "effect/Console"
 import * as Effect from "effect/Effect"
 import * as Dlock from "../../src/Dlock.js"
-import { escaped } from "./text.js"
+import { escaped } from "../../src/internal/util/listed.js"
 import { formatDuration } from "./view.js"
 
 /** One sentence for each such server, or an empty text. A list of keys must still work if `INFO` is forbidden. */

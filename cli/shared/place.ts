@@ -4,9 +4,8 @@ import * as Effect from "effect/Effect"
 import * as Redacted from "effect/Redacted"
 import type { Destination } from "../../src/internal/redis/address/address.js"
 import { destinationOf } from "../../src/internal/redis/address/address.js"
-import { listed } from "../../src/internal/util/listed.js"
+import { escaped, listed } from "../../src/internal/util/listed.js"
 import { dlock } from "./settings.js"
-import { escaped } from "./text.js"
 
 const addressOf = ({ host = "localhost", port = 6379 }: Pick<Destination["options"], "host" | "port">): string =>
   host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`

@@ -108,10 +108,7 @@ const toHolder = (
   ...(servers ? { servers } : {})
 })
 
-export const list = (
-  stores: Stores,
-  options: Operations.ListOptions
-): Stream.Stream<Seen, BackendError> =>
+export const list = (stores: Stores, options: Operations.ListOptions): Stream.Stream<Seen, BackendError> =>
   Stream.suspend(() => {
     const { kinds, startsWith } = OperationOptions.decodeList(options)
     const listed = new Set<string>()

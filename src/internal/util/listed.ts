@@ -19,8 +19,11 @@ export const controls = /[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu
 
 export const escapeOf = (character: string): string => `\\u{${character.codePointAt(0)?.toString(16)}}`
 
-/** Keys and metadata can come from users, and messages end up in logs and terminals. */
-export const escaped = (text: string): string => text.replace(controls, escapeOf)
+/** For users' texts, which end up in logs and terminals. A standard emoji stays whole, because its joiners show in it. */
+export const escaped = (text: string, hidden = controls): string => {
+  const orEmoji = () => new RegExp(`(\\p{RGI_Emoji})|${hidden.source}`, "gv")
+  return text.search(hidden) < 0 ? text : text.replace(orEmoji(), (one, emoji?: string) => emoji ?? escapeOf(one))
+}
 
 /** JSON alone escapes only the controls below U+0020. */
 export const inQuotes = (text: string): string => escaped(JSON.stringify(text))

@@ -1,12 +1,13 @@
-/** `dlock` keeps emoji whole, and nothing can hide in or beside them. */
+/** `dlock` and the library's messages keep emoji whole, and nothing can hide in or beside them. */
 import { assert, it } from "@effect/vitest"
 import { quote, showKey } from "../../../cli/shared/view.js"
 import { empty, render } from "../../../cli/top/screen.js"
+import { inQuotes } from "../../../src/internal/util/listed.js"
 
 const england = "🏴\u{e0067}\u{e0062}\u{e0065}\u{e006e}\u{e0067}\u{e007f}"
 
 it.for(["❤️", "🧑‍💻", "👩🏽‍❤️‍👨🏿", "1️⃣", england, "a ❤️ b"])("%s stays whole", (text) => {
-  assert.deepStrictEqual([showKey(text), quote(text)], [text, `"${text}"`])
+  assert.deepStrictEqual([showKey(text), quote(text), inQuotes(text)], [text, `"${text}"`, `"${text}"`])
 })
 
 it.for(

@@ -200,9 +200,7 @@ describe("what the board must not hide", () => {
       range.setStart(text, start)
       range.setEnd(text, start + part.length)
       const { bottom, left, right, top } = range.getBoundingClientRect()
-      return [left + 1, right - 1].every((x) =>
-        element.ownerDocument.elementFromPoint(x, (top + bottom) / 2) === inner
-      )
+      return [left + 1, right - 1].every((x) => element.ownerDocument.elementFromPoint(x, (top + bottom) / 2) === inner)
     }, part)
 
   it("While the pointer rests on a row, it says that it is paused, and leaves no blank line", async () => {
