@@ -38,7 +38,7 @@ export interface Process {
 export interface Placed extends Server {
   /** Changes when it forgets its leases. */
   readonly life: string
-  readonly forbidsNote?: boolean
+  readonly forbidsNote?: boolean | undefined
   /** What an old snapshot, or a replica that lags, still has. */
   readonly firstNote: Note | undefined
   /** For the excuses. The gap closes when a process that has none writes the note. */
@@ -50,7 +50,7 @@ export interface World {
   /** The primary. */
   readonly server: Placed
   /** A former primary that is now a replica of `server`, but still has the address and the sockets. */
-  readonly demoted: Pick<Server, "run" | "startedAt"> | undefined
+  readonly demoted: Pick<Placed, "run" | "startedAt" | "forbidsNote"> | undefined
   /** A server that still runs, and that the address can return to. */
   readonly former: Placed | undefined
   /** The lives of the servers that have had the place, one for each turn. */
@@ -129,7 +129,7 @@ export class Play {
       return this.apply(at, pending.reply)
     }
     const [{ demoted, server, turns }, { isReadOnly, known }] = [this.world, pending.request]
-    if (server.forbidsNote) return this.apply(at, { _tag: "Refused", why: "NOPERM" })
+    if ((demoted ?? server).forbidsNote) return this.apply(at, { _tag: "Refused", why: "NOPERM" })
     const result = age(addressed(this.world), pending.request)
     if (result === undefined) return this.apply(at, { _tag: "Unanswered" })
     const { note, reply } = result
@@ -186,10 +186,10 @@ export class Play {
 
   handOver(next: Placed, { brings = "new sockets", leaves }: Handover = {}): void {
     const { former, heldMillis, lackedLongest, leaseMillis, server, turns } = this.world
-    const isSame = next.life === server.life
+    const [isSame, { forbidsNote, run, startedAt }] = [next.life === server.life, server]
     this.world = {
       ...{ ...this.world, server: next, former: leaves === "a primary" ? server : former },
-      demoted: leaves === "a replica" ? { run: server.run, startedAt: server.startedAt } : undefined,
+      demoted: leaves === "a replica" ? { run, startedAt, forbidsNote } : undefined,
       lackedLongest: isSame && lackedLongest || next.note?.graceMillis !== graceMillis
     }
     if (isSame) return
@@ -364,6 +364,6 @@ export const keyOf = (world: World, policies: Policies, hasIncidentsLeft: boolea
   }
   return `${world.turns} ${world.incidents} ${heldMillis} ${placed(server)} ${processes.map(process).sort()} ` +
     (differ && mayNeedExcuse ? `${world.replacedAt} ${world.lackedLongest} ${mayReplace && world.leaseMillis} ` : "") +
-    (demoted ? `${demoted.run} ${demoted.startedAt} ` : "") +
+    (demoted ? `${demoted.run} ${demoted.startedAt} ${demoted.forbidsNote} ` : "") +
     (hasIncidentsLeft ? `${note(server.firstNote)} ${placed(former)}` : "")
 }
