@@ -304,6 +304,15 @@ describe("the evidence that a server has replaced another", () => {
     assert.strictEqual(replaced(seen, { unseenMillis: 20_000 }), 0)
   })
 
+  it("G117, R42: Such a process corrects a note that one who knew less has restored", () => {
+    const { about, ask, redis, replaced } = make()
+    const seen = ask(0)
+    Object.assign(about, restarted)
+    const [byUptime, informed] = [ask(0), ask(0, seen)]
+    redis.database.clear()
+    assert.deepStrictEqual([replaced(byUptime), replaced(informed), replaced()], [3_000, 0, 0])
+  })
+
   it("G117, R42: It does not count from a note without evidence if both servers have been running at a time", () => {
     for (const [uptimeSeconds, expected] of [[25, 20_000], [29, 20_000], [30, 0], [35, 0]] as const) {
       const { about, ask, clock, redis, replaced } = make()
@@ -329,11 +338,12 @@ describe("the evidence that a server has replaced another", () => {
     const { about, ask, clock, replaced } = make()
     ask(0)
     Object.assign(about, restarted)
-    assert.strictEqual(replaced(), 3_000)
+    const early = ask(0)
+    assert.strictEqual(early.replacedMillis, 3_000)
     clock.millis -= 600_000
     assert.strictEqual(replaced(), 0)
     clock.millis += 500
-    assert.strictEqual(replaced(), 500)
+    assert.deepStrictEqual([replaced(early), replaced()], [500, 500])
   })
 
   it("G117, R42: A note that names another server is evidence, from the restart on, or from now after a promotion", () => {

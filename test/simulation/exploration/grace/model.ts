@@ -302,8 +302,11 @@ export const incidents: ReadonlyArray<Move> = [
       `the address moves to a standby with ${what}`,
       (play) => play.replace((server, name) => newServer(name, noteOf(server), runsLong), { leaves: "a primary" })
     ],
-    [`it is demoted, and follows a former replica with ${what}`, (play) =>
-      play.replace((one, name) => promoted(one, name, noteOf(one)), { brings: "nothing", leaves: "a replica" })]
+    [
+      `it is demoted, and follows a former replica with ${what}`,
+      (play) =>
+        play.replace((one, name) => promoted(one, name, noteOf(one)), { brings: "nothing", leaves: "a replica" })
+    ]
   ]),
   ["the address moves to an old server that is in use", (play) =>
     play.replace((_, name) => {

@@ -65,8 +65,8 @@ function findReplacement(note, known, isKnown, createdAt, info, replication, for
     local isAfter = now - usedAt < known.unseenMillis and (notedAt > 0 or uptime + 1000 <= known.unseenMillis)
     return node, isAfter and usedAt or now
   end
-  -- The note or the process knows this server.
-  if notedAt > 0 then return node, notedAt end
+  -- The note or the process knows this server. One that knew less may have restored the note, so the later time wins.
+  if notedAt > 0 and (notedAt >= known.replacedAt or known.replacedAt > now) then return node, notedAt end
   if isKnown and known.replacedAt > 0 then return node, known.replacedAt end
   if isSeen or not seenRun then return node, 0 end
   -- The note names another server. Redis does not tell when it was promoted.
