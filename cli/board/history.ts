@@ -53,6 +53,9 @@ const identify = ({ fencingToken, from }: Holding): number => fencingToken ?? fr
 
 const defaultTtlMillis = 10_000
 
+/** Two observations of a distant Redis take up to this long. */
+const usualGapMillis = 2_000
+
 /** A `hold` or an extension makes one term longer than the ttl, so it takes two to show a ttl above the default. */
 const termsOf = (known: Lease | undefined, holder: Holder): Omit<Lease, "holding"> => {
   const remaining = Duration.toMillis(holder.remaining)
@@ -66,9 +69,10 @@ const termsOf = (known: Lease | undefined, holder: Holder): Omit<Lease, "holding
 const howEnded = ({ remaining, ttl }: Lease, rest: Holder | undefined, { isAfterOutage, now, previous }: Poll) => {
   if (rest !== undefined) return rest.isKept ? "released" : "lost"
   if (isAfterOutage) return "unknown"
-  if (remaining > now - previous) return "released"
-  // A live holder renews with two thirds of its ttl left. Unless it was overdue, it may have renewed and released.
-  return remaining < ttl / 2 ? "lost" : "unknown"
+  const gap = now - previous
+  if (remaining > gap) return "released"
+  // A live holder renews with two thirds of its ttl left. In a long gap, even one that seemed overdue may have finished.
+  return remaining < ttl / 2 && gap < Math.max(ttl / 2, usualGapMillis) ? "lost" : "unknown"
 }
 
 const end = (lease: Lease, rest: Holder | undefined, poll: Poll): Holding => {

@@ -37,7 +37,7 @@ const describeEnds = (state: KeyState, now: number): readonly [what: string, nam
   const names = [...new Set(ended.map(({ name }) => name))].join(", ")
   if (lost.length === 0) return [`end unknown, last seen ${when} ago: `, names]
   const times = lost.length > 1 ? `${lost.length} times, ` : ""
-  return [`lost ${times}${when} ago by `, names + (unknown.length > 0 ? `; ${unknown.length} unknown` : "")]
+  return [`lost ${times}${when} ago by `, names]
 }
 
 /** Only their age tells the holders in one process apart. */
@@ -55,11 +55,14 @@ const timers = /( [\d.]+ ?(ms|s|min|m|h|d)\b)+/g
 
 const graphemes = new Intl.Segmenter()
 
+/** The blocks of Unicode that are written from right to left. Two halves of such a text would swap their places. */
+const rightToLeft = /[\u0590-\u08ff\ufb1d-\ufdff\ufe70-\ufefc\u{10800}-\u{10fff}\u{1e800}-\u{1efff}]/u
+
 /** Metadata tells most at its beginning, and names of processes differ at their end. So a column cuts the middle. */
 const setName = (box: HTMLElement, text: string, title = text): void => {
   if (box.title !== title) box.title = title
   if (box.textContent === text) return
-  if (text.length <= 16) return setText(box, text)
+  if (text.length <= 16 || rightToLeft.test(text)) return setText(box, text)
   const middle = graphemes.segment(text).containing(text.length / 2)?.index
   const [head, tail] = [element("span", "head"), element("span", "tail")]
   head.append(text.slice(0, middle))

@@ -32,6 +32,24 @@ it.effect("A job that outlasts its `hold` and ends normally is not lost", () =>
     }
   }).pipe(Effect.provide(Dlock.layerMemory)))
 
+it.effect("A job that ends near the end of its lease is not lost if the board has slept meanwhile", () =>
+  Effect.gen(function*() {
+    const jobs: ReadonlyArray<Effect.Effect<unknown, unknown, Dlock.Dlock>> = [
+      Dlock.withLock(Effect.sleep(8_000), "k", { ttl: 10_000, renew: false }),
+      Dlock.singleton("k", Effect.sleep(13_000), { ttl: 3_000, hold: 10_000 })
+    ]
+    for (const job of jobs) {
+      yield* Effect.forkChild(job)
+      let [tracks, previous]: [Tracks, number] = [new Map(), 0]
+      for (const now of [100, 6_800, 18_800]) {
+        yield* TestClock.adjust(now - previous)
+        tracks = observe(tracks, yield* Stream.runCollect(Dlock.list()), { now, previous, isAfterOutage: false })
+        previous = now
+      }
+      assert.strictEqual(tracks.get("lock k")?.state.holdings[0]?.end?.how, "unknown")
+    }
+  }).pipe(Effect.provide(Dlock.layerMemory)))
+
 /** What Redis lists of a holder that renews after each third of its ttl, until it is killed. All in seconds. */
 const killed = (ttl: number, hold: number, killedAt: number) => (now: number): ReadonlyArray<Inspection> => {
   const renewedAt = Math.floor(Math.min(now / 1000, killedAt) / (ttl / 3)) * (ttl / 3)
@@ -44,7 +62,7 @@ const killed = (ttl: number, hold: number, killedAt: number) => (now: number): R
 
 it.effect("A killed holder is lost, with or without a `hold`", () =>
   Effect.gen(function*() {
-    for (const [ttl, gap, earliest] of [[10, 3, 0], [30, 4, 0], [30, 9, 40]] as const) {
+    for (const [ttl, gap, earliest] of [[3, 1, 0], [10, 3, 0], [30, 4, 0], [30, 9, 40]] as const) {
       for (const hold of [0, 60]) {
         for (let killedAt = earliest + (earliest > 0 ? hold : 0); killedAt < 130; killedAt += 7) {
           const read = (now: number) => Effect.succeed(killed(ttl, hold, killedAt)(now))
