@@ -4,6 +4,7 @@ import * as Effect from "effect/Effect"
 import { DlockPromise } from "../../../src/index.js"
 import { slotOf, tagOf } from "../../../src/internal/redis/driver/slots.js"
 import { clientOf, redis, serveCold, test } from "../../support/faults.js"
+import { untilFound } from "../../support/processes.js"
 import type { RedisServer } from "../../support/redisServer.js"
 import { ask, clustered, moveSlots, oneEndpoint } from "./topologies.js"
 
@@ -116,6 +117,10 @@ for (const [what, command] of Object.entries(obstacles)) {
       })
       const before = yield* dumpMark
       const { dlock } = yield* serveCold(`redis://app:pass@127.0.0.1:${server.port}`)
+      // R86 (pins): scripts try to pin until the server has refused that, and only then does `health` name the policy.
+      if (command.includes("volatile-ttl")) {
+        yield* untilFound(Effect.orDie(dlock.health), ({ servers }) => servers[0]?.evictsBy !== undefined)
+      }
       yield* Effect.forEach([..."abbb"], (key) => dlock.withLock(Effect.void, key), { concurrency: "unbounded" })
       for (const key of "ab") assert.isAbove(yield* lifetimeOf(server, recordOf(key)), day)
       assert.strictEqual(yield* dumpMark, before)
