@@ -98,6 +98,17 @@ describe("a join of a flight", () => {
       assert.isAbove((yield* left).length, 0)
     }))
 
+  it.live("R44: A token that leads is no follower, although an earlier copy of its join has stopped halfway", () =>
+    Effect.gen(function*() {
+      const { client, join, keys, now, timedJoin } = yield* world
+      const notAfter = (yield* now) + 5_000
+      // All that such a copy has written. Its expiry would make a sweep remove the leader.
+      yield* Effect.promise(() => client.zadd(keys[1], notAfter, "A"))
+      assert.deepInclude((yield* timedJoin("A", notAfter))[1], { _tag: "Leads", followers: 0 })
+      assert.strictEqual(yield* join("B", notAfter), "Follows")
+      assert.deepStrictEqual(yield* Effect.promise(() => client.zrange(keys[1], "0", "-1")), ["B"])
+    }))
+
   it.live("A late copy of the join of a dead follower does not create it again", () =>
     Effect.gen(function*() {
       const { a, join, now } = yield* world

@@ -48,7 +48,7 @@ return function(flight, token, ttlMillis, notAfter, inbox, replaces, keepMillis,
   ---@rare
   if not isNew then
     refuseForeign(flight)
-    if flight.leader then forgetLeader(flight) end
+    makeWayFor(flight, token)
     isNew = extendExpiry(flight, now + 2 * ttlMillis)
   end
   return leadFlight(flight, isNew, token, notAfter, ttlMillis, metadata, inbox)

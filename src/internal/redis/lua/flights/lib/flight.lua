@@ -164,10 +164,11 @@ function sweepFlight(flight, expired, followers)
   end
 end
 
--- Removes the leader before another token leads.
-function forgetLeader(flight)
-  local _, notAfter = readEntry(flight, flight.leader)
-  removeEntry(flight, flight.leader, tonumber(notAfter) or 0)
+-- Removes the leader before a token leads. Even a new token can be a follower, if a copy of its join stopped halfway.
+function makeWayFor(flight, token)
+  local _, notAfter = parseEntry(flight.leader and call("HGET", flight.state, flight.leader))
+  if flight.leader then removeEntry(flight, flight.leader, tonumber(notAfter) or 0) end
+  call("ZREM", flight.followers, token)
 end
 
 -- Makes a token the leader. R34 (followers outlive leaders): followers belong to the id, so it has all of them. `isNew`
@@ -234,8 +235,7 @@ function renewEntry(flight, token, ttlMillis, metadata, kind, notAfter, rest)
       return "Follows", ends - now, flight.ends - now, flight.forgottenAt and 1 or 0
     end
     if ends > now then
-      if flight.leader then forgetLeader(flight) end
-      call("ZREM", flight.followers, token)
+      makeWayFor(flight, token)
       return leadFlight(flight, extendExpiry(flight, now + 2 * ttlMillis), token, notAfter, ttlMillis, metadata, rest)
     end
   elseif kind == "o" then
