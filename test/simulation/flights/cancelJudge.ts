@@ -153,6 +153,7 @@ export class CancelJudge {
       if ((view?.followers.get(token) ?? 0) > server.nowMillis()) return "follows"
       const known = judge.tokens.get(token)
       if (state._tag === "Fetching" || known?.outcomes.size || known?.run?.acceptedAt !== undefined) return "finished"
+      if (state._tag === "Finishing" && known?.run?.isSuperseded) return "finished"
       return state._tag === "Joining" && state.replaces === undefined ? "outside" : "expired"
     }
     return { place: flight === undefined ? "outside" : placeOf(flight), isKnownEarlier }

@@ -95,6 +95,8 @@ export interface Run {
   isConfirmed: boolean
   /** Whether its finish has had any answer. */
   isAnswered?: boolean
+  /** Whether a server has executed its finish after another token had led. */
+  isSuperseded?: boolean
   /** When the job ended, or the push was completed. The flight of a push can be open for longer, until `endedAt`. */
   producedAt: number
   endedAt: number | undefined
@@ -360,6 +362,8 @@ export class FlightJudge {
       this.world.count("outcomes that came after a cancel")
     } else if (reply[1] === "Superseded") {
       this.world.count("outcomes that came too late")
+      const run = this.tokens.get(token)?.run
+      if (run) run.isSuperseded = true
     } else if (!before) {
       const run = this.tokens.get(token)?.run
       if (run && isPayloadOf(run, payload)) {
