@@ -49,7 +49,7 @@ export class Poller {
     }
   }
 
-  /** Returns how long to pause. That is as long as it took, so that a long list keeps Redis busy only half of the time. */
+  /** Returns the pause before the next poll. Within its limits it equals this poll's duration, so Redis is idle half of the time. */
   readonly poll = Effect.gen({ self: this }, function*() {
     const startedAt = yield* Clock.currentTimeMillis
     const hadLostContact = this.hasLostContact || this.problem !== undefined
