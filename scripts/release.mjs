@@ -1,5 +1,5 @@
 /**
- * `npm run release:check -- v4.22.0` checks a release, builds it and runs `npm publish --dry-run`.
+ * `npm run release:check -- v4.23.0` checks a release, builds it and runs `npm publish --dry-run`.
  *
  * With `--publish`, it publishes the `dist` that such a check has built. It then has the right to publish, so it
  * must work without any installed package.
