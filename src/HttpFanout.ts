@@ -5,9 +5,11 @@
  * {@link layer} and {@link client} protect an upstream, {@link middleware} the routes of a server. Responses are not
  * cached, unless you set `keep`.
  *
- * [The manual](../docs/http.md) says which requests share a response, and which responses are for a single caller.
- * Besides that, the `FetchHttpClient.RequestInit` of a request counts like a header, and a 304 or a 412 is not shared with a
- * caller whose conditional headers differ.
+ * `GET` and `HEAD` requests share a response if they have the same method, URL and headers. All headers count, except
+ * {@link harmlessHeaders} and those in the option `ignore`. So two users, two tenants and two languages never share,
+ * and two callers with the same token do. The option `vary` lists the headers that count instead. The
+ * `FetchHttpClient.RequestInit` counts too, and on a server the client's address. A client's request to a loopback or
+ * link-local address, such as `localhost`, is shared only by processes with the same host name.
  *
  * These requests are never shared:
  *
@@ -16,7 +18,20 @@
  *   `signal`, unless there is a `key`;
  * - with a parameter that is `Redacted` or named in Effect's `UrlParams.CurrentRedactedNames`, unless there is a `key`.
  *
- * Redis stores the response unchanged. The names of its keys, and the spans of this library, have only hashes of a request.
+ * Some responses are for a single caller. The caller that sent the request gets such a response unchanged, and all
+ * others send their own request:
+ *
+ * - with `Set-Cookie`, or with `Cache-Control: private` or `no-store`;
+ * - with a `Vary` that would have given another caller a different response, unless there is a `key`;
+ * - after redirects that changed more of the URL than its scheme, host, port or trailing slash;
+ * - a 304 or a 412, if the other caller has different conditional headers;
+ * - bodies over `maxBodyBytes`, and streams: `text/event-stream`, and bodies that do not end within `maxBodyTime`.
+ *
+ * After `maxRun`, a request is cancelled, even a long poll, and its callers send their own, or fail under
+ * `onBackendError: "fail"`.
+ *
+ * Redis stores the response unchanged. The names of its keys, and the spans of this library, have only hashes of the
+ * URL, the headers, `identity` and the result of `key`. [The manual](../docs/http.md) has an introduction.
  *
  * @module
  * @since 4.0.0
@@ -97,7 +112,9 @@ export interface Options<Request> {
    * `min-fresh` that is not met. `stale-while-revalidate`, `must-understand`, `max-stale`, `only-if-cached` and
    * `Pragma` are ignored, and requests that differ only in `Cache-Control` or `Pragma` count as identical. The cache
    * never revalidates, and stores no ranges. Of a response that varies on an ignored header, it stores one variant.
-   * A successful write [invalidates its URL](../docs/http.md#caching).
+   *
+   * A successful `PUT`, `POST`, `DELETE` or `PATCH` through a client or middleware with `keep`
+   * [invalidates its URL](../docs/http.md#caching) in all processes, unless Redis is down.
    */
   readonly keep?: Edition.DurationInput | undefined
   /** The size limit of a shared body. Larger bodies are not read into memory. Defaults to 524,288. */
@@ -245,8 +262,9 @@ export const client: {
  * What a route hides from the access log and the span stays hidden for all requests that share its response. A request
  * that is cancelled while it waits never reaches its route, so its path is logged as `/REDACTED`.
  *
- * Clients share nothing until you set `ignore` or `vary`: see [the manual](../docs/http.md#which-requests-share-a-response).
- * Let `X-Forwarded-Host`, `-Port` and `-Proto` count, because they tell sites apart.
+ * Clients with different addresses share nothing, with or without a proxy, until you put `X-Forwarded-For` into
+ * `ignore`, or set `vary`. The same goes for `User-Agent`. Let `X-Forwarded-Host`, `-Port` and `-Proto` count, because
+ * they tell sites apart.
  *
  * **Gotchas**: if a handler uses more than the URL and the headers, such as a client certificate, put it into
  * `key`. As the middleware of `HttpServer.serve` it sees only responses, so clients see a failure, but its cause is
