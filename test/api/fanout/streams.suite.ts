@@ -122,6 +122,26 @@ export const streams = ({ elapse, makeServer, test }: World) => {
         for (const viewer of [own, other]) assert.deepStrictEqual(yield* viewer.all, ["one", "two", "three", "failed"])
       }))
 
+    test("R75: With `localErrors`, a failure restarts the viewers of other processes, and begins no private run", () =>
+      Effect.gen(function*() {
+        const { give, other, own, runs } = yield* running({ localErrors: true })
+        yield* give(1, "two", "fail")
+        assert.deepStrictEqual(yield* own.all, ["one", "two", "failed"])
+        assert.deepStrictEqual([yield* other.all, runs.length], [["one", "two", "Restarted"], 1])
+      }))
+
+    test("It can be piped, with or without options", () =>
+      Effect.gen(function*() {
+        const [{ dlock }, id] = [yield* Effect.flatten(makeServer), yield* newKey]
+        const all = Stream.make(1, 2).pipe(
+          Dlock.fanoutStream(id),
+          Stream.concat(Stream.make(3).pipe(Dlock.fanoutStream(id, { keep }))),
+          Stream.concat(Stream.make(4).pipe(Dlock.fanoutStream(id, { keep }))),
+          Stream.runCollect
+        )
+        assert.deepStrictEqual([...yield* Effect.provideService(all, Dlock.Dlock, dlock)], [1, 2, 3, 3])
+      }))
+
     for (
       const [second, end] of [
         [["one", "two", "end"], ["one", "two", "end"]],

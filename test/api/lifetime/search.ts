@@ -75,13 +75,20 @@ export class World {
     return this.run(Scope.provide(await this.serviceOf(name), scope ?? await this.run(Scope.make())))
   }
 
-  async instance(name: string, options: DlockPromise.InstanceOptions = {}): Promise<DlockPromise.Instance> {
-    const service = Layer.effect(Dlock.Dlock, await this.serviceOf(name))
+  async instance(
+    name: string,
+    options: DlockPromise.InstanceOptions = {},
+    ofLayer?: Dlock.Options
+  ): Promise<DlockPromise.Instance> {
+    const service = Layer.effect(Dlock.Dlock, await this.serviceOf(name, ofLayer))
     return DlockPromise.make(Layer.provideMerge(service, await this.run(TestEdition.layerOfFiber)), options)
   }
 
   /** Its commands take a millisecond. While it is offline they time out, and it gets no messages about locks. */
-  private async serviceOf(name: string): Promise<Effect.Effect<Dlock.Service, never, Scope.Scope>> {
+  private async serviceOf(
+    name: string,
+    options?: Dlock.Options
+  ): Promise<Effect.Effect<Dlock.Service, never, Scope.Scope>> {
     const server = this.server ??= await this.run(Memory.makeServer())
     const timedOut = new Dlock.BackendError({ operation: "any", reason: "Timeout", outcome: "Unknown", cause: name })
     const send = <A>(command: Effect.Effect<A, Dlock.BackendError>) =>
@@ -93,7 +100,7 @@ export class World {
     return Effect.flatMap(server.connect(name), (store) => {
       const deliver = server.inboxes.get(name)!
       server.inboxes.set(name, (event) => this.offline.has(name) || deliver(event))
-      return Assembly.make(wrapStore(store, send), { ttl, commandTimeout })
+      return Assembly.make(wrapStore(store, send), { ttl, commandTimeout, ...options })
     })
   }
 }

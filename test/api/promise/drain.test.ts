@@ -1,5 +1,6 @@
 /** What `drainTimeout` does to the jobs that `close` still waits for. */
 import { assert, describe, it } from "@effect/vitest"
+import type { Dlock } from "../../../src/index.js"
 import { DlockPromise } from "../../../src/index.js"
 import { ttl, World } from "../lifetime/search.js"
 import { manualJob, untilAborted } from "./support.js"
@@ -10,9 +11,9 @@ type Job = (context: { readonly signal: AbortSignal }) => Promise<unknown>
 const drainTimeout = 2_000
 const keep = "1 hour"
 
-const begin = async (options: DlockPromise.InstanceOptions = { drainTimeout }) => {
+const begin = async (options: DlockPromise.InstanceOptions = { drainTimeout }, ofLayer?: Dlock.Options) => {
   const world = new World()
-  const [old, next] = [await world.instance("old", options), await world.instance("next")]
+  const [old, next] = [await world.instance("old", options, ofLayer), await world.instance("next")]
   /** Has what the promise has resolved with, or the tag of its error. */
   const watch = (promise: Promise<unknown>) => {
     const seen: { end?: unknown } = {}
@@ -113,6 +114,21 @@ describe("`drainTimeout`", () => {
     const [own, closing] = [watch(old.fanout("id", job.run)), watch(old.close().then(() => "closed"))]
     await world.elapse(drainTimeout + 50)
     assert.deepStrictEqual([own.end, closing.end, (await job.started).aborted], ["BackendError", "closed", false])
+  })
+
+  it.for(
+    [
+      ["its layer's value", {}, { drainTimeout }],
+      ["its own value before its layer's", { drainTimeout }, { drainTimeout: 60_000 }],
+      ["the same value only once", { drainTimeout }, { drainTimeout }]
+    ] as const
+  )("R78: An instance waits for %s", async ([, options, ofLayer]) => {
+    const { deploy, world } = await begin(options, ofLayer)
+    const { closing } = await deploy(() => returnsEarly)
+    await world.elapse(drainTimeout - 1)
+    assert.isEmpty(closing)
+    await world.elapse(50)
+    assert.strictEqual(closing.end, "closed")
   })
 
   it("By default there is no limit", async () => {

@@ -107,7 +107,7 @@ const faults: Readonly<Record<string, Fault>> = {
   "A shared job loses its lease, which a renewal finds": {
     play: interferedWith((world) => Effect.andThen(flush(world), world.untilLogged), { ttl: "6 seconds" }),
     line: /The shared job .* lost its lease, because Redis no longer knows it/,
-    counts: dropped("Lost")
+    counts: { ...dropped("Lost"), dlock_fanout_restarts_total: 1 }
   },
   "A shared job loses its lease, which only its end finds": {
     play: interferedWith(flush),
@@ -129,6 +129,18 @@ const faults: Readonly<Record<string, Fault>> = {
       }),
     line: /The shared job .* may not have stored its result/,
     counts: dropped("NotStored")
+  },
+  "A process closes under a shared job, and its follower restarts it": {
+    play: ({ start, untilLogged }) =>
+      Effect.gen(function*() {
+        const [old, { dlock }] = [yield* start(), yield* start()]
+        yield* running(old.dlock, Effect.void)
+        const follower = yield* Effect.forkScoped(dlock.fanout(key, Effect.void))
+        yield* until(() => Effect.runPromise(dlock.inspect(key, "flight")), ({ followers }) => followers === 1)
+        yield* Effect.all([old.close, Fiber.join(follower), untilLogged])
+      }),
+    line: /The shared job .* starts again in this process/,
+    counts: { ...dropped("Cancelled"), "dlock_backend_errors_total Unreachable": 1, dlock_fanout_restarts_total: 1 }
   },
   "A shared job exceeds `maxRun`": {
     play: ({ start }) =>

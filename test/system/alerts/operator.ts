@@ -84,7 +84,7 @@ export const watch = (scenario: Scenario): Effect.Effect<Seen, unknown> => {
 
 const isCounter = (name: string): boolean => /_total|_bucket|_sum|_count/.test(name)
 
-const countsFailures = /^dlock_\w*(?:failures|dropped|lost|errors|retries)_total/
+const countsFailures = /^dlock_\w*(?:failures|dropped|lost|errors|retries|restarts)_total/
 
 /** The counters of failures that have moved, with how much. */
 export const failuresIn = ({ after, before }: Omit<Seen, "lines">): Readonly<Record<string, number>> =>
