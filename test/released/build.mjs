@@ -57,7 +57,11 @@ await buildOnce(folder, async (checkout) => {
 
   // `present` of the release's own simulation, without the release that follows it in the file.
   const [own] = read("test/simulation/library.ts").split("export type Library")
-  const contents = own.replace(/^import .*\/released\/.*$/gm, "")
+  // That of 4.22 lacks `makeFanoutStream`, which works only with the `fanout` of the same bundle.
+  const streams = `
+    import * as Streams from "../../src/internal/api/fanout/stream.js"
+    present.makeFanoutStream ??= Streams.makeFanoutStream`
+  const contents = own.replace(/^import .*\/released\/.*$/gm, "") + streams
   const stdin = { contents, resolveDir: path.join(checkout, "test/simulation"), loader: "ts" }
   for (const major of [4, 3]) await bundle(major, { stdin, outfile: `simulated${major}.js` })
   await bundle(4, { entryPoints: ["./src/index.ts", "./src/HttpFanout.ts"], splitting: true, outdir: "." })

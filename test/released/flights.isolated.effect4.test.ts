@@ -16,6 +16,7 @@ import { redisUrl, sharedRedis } from "../support/needs.js"
 import { newKey, untilFollowers } from "../support/processes.js"
 import { untilRechecked } from "../support/rechecks.js"
 import { redis } from "../support/redisServer.js"
+import { until } from "../support/until.js"
 import { previousIndex } from "./previous.js"
 
 const released: Pick<typeof Present, "Dlock" | "Fencing"> = await import(previousIndex().href)
@@ -149,36 +150,43 @@ describe("`forget` next to processes of the previous release", () => {
 })
 
 describe("`cancel` next to processes of the previous release", () => {
-  it.live("G120: A follower of the previous release gets `Interrupted`", () =>
-    Effect.gen(function*() {
-      const { now, then } = yield* both()
-      const job = makeJob<string>()
-      const leader = yield* Effect.forkChild(Effect.flip(now.fanout("id", job.effect)))
-      yield* job.started
-      const follower = yield* Effect.forkChild(Effect.flip(then.fanout("id", job.mustNotRun)))
-      yield* untilFollowers(now, "id", 1)
-      assert.isTrue(yield* now.cancel("id"))
-      assert.strictEqual((yield* Fiber.join(leader)).reason, "Cancelled")
-      assert.strictEqual((yield* Fiber.join(follower)).reason, "Interrupted")
-      assert.strictEqual(yield* then.fanout("id", Effect.succeed("new")), "new")
-    }))
+  for (const leads of ["now", "then"] as const) {
+    for (const cancels of ["now", "then"] as const) {
+      const names = { now: "This release", then: "The previous release" }
+      const whose = leads === cancels ? "its own" : "the other's"
+      it.live(`G120: ${names[cancels]} cancels ${whose} job, with a caller in each version`, () =>
+        Effect.gen(function*() {
+          const versions = yield* both()
+          const follows = leads === "now" ? versions.then : versions.now
+          const keep = "1 hour"
+          const job = makeJob<string>()
+          const stopped = yield* Deferred.make<void>()
+          const work = Effect.onInterrupt(job.effect, () => Deferred.succeed(stopped, undefined))
+          const leader = yield* Effect.forkChild(Effect.flip(versions[leads].fanout("id", work, { keep })))
+          yield* job.started
+          const follower = yield* Effect.forkChild(Effect.flip(follows.fanout("id", job.mustNotRun, { keep })))
+          yield* untilFollowers(versions.now, "id", 1)
+          assert.isTrue(yield* versions[cancels].cancel("id"))
+          assert.strictEqual((yield* Fiber.join(leader)).reason, "Cancelled")
+          assert.strictEqual((yield* Fiber.join(follower)).reason, "Cancelled")
+          yield* Deferred.await(stopped)
+          assert.strictEqual(yield* follows.fanout("id", Effect.succeed("new"), { keep }), "new")
+          assert.strictEqual(job.runs(), 1)
+        }))
+    }
+  }
 
-  it.live("G120: A leader of the previous release runs once and caches nothing, and its followers are cancelled", () =>
+  it.live("R90: A dead leader without an inbox, which a cached result keeps in Redis, does not break `cancel`", () =>
     Effect.gen(function*() {
       const { client, now, prefix, then } = yield* both()
-      const [job, keep] = [makeJob<string>(), "1 hour"] as const
-      const leader = yield* Effect.forkChild(then.fanout("id", job.effect, { keep }))
-      yield* job.started
-      // What an earlier leader of the present release leaves behind, when one of the previous release takes over.
-      yield* Effect.promise(() => client.hset(`${prefix}:flight:{id}:state`, "#inbox", "1 nobody"))
-      const follower = yield* Effect.forkChild(Effect.flip(now.fanout("id", job.mustNotRun, { keep })))
-      yield* untilFollowers(now, "id", 1)
-      assert.isTrue(yield* now.cancel("id"))
-      assert.strictEqual((yield* Fiber.join(follower)).reason, "Cancelled")
-      const later = yield* Effect.forkChild(now.fanout("id", Effect.succeed("new"), { keep }))
-      yield* untilFollowers(now, "id", 1)
-      yield* Deferred.succeed(job.outcome, "old")
-      assert.deepStrictEqual([yield* Fiber.join(leader), yield* Fiber.join(later), job.runs()], ["old", "new", 1])
+      const state = `${prefix}:flight:{id}:state`
+      const keep = "1 hour"
+      yield* then.fanout("id", Effect.succeed("cached"), { keep })
+      yield* until(() => client.hget(state, "#kept"))
+      yield* Effect.promise(() => client.hset(state, { "#leader": "dead", "#ends": 2, "#ttl": 1, dead: "l 1 1" }))
+      yield* now.cancel("id")
+      assert.strictEqual(yield* now.fanout("id", Effect.succeed("new"), { keep }), "cached")
+      assert.strictEqual(yield* now.fanout("id", Effect.succeed("new")), "new")
     }))
 })
 

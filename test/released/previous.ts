@@ -5,10 +5,10 @@ import * as fs from "node:fs"
 import { fileURLToPath } from "node:url"
 
 /** Of the edition for Effect 4. That for Effect 3 differs only in its major version. */
-export const version = "4.21.0"
+export const version = "4.22.0"
 
 /** The workflows find the hash in this file, and fetch only that commit. */
-export const commit = "9046cbbceaf92233c47327bb2cbbcbed2b403ac4"
+export const commit = "bfd51d04d63db952277bfc41b50669753305cf57"
 
 const here = fileURLToPath(new URL(".", import.meta.url))
 

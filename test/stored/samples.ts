@@ -186,6 +186,8 @@ const marks = ([
 
 const notCached = Effect.succeed("not cached")
 
+const parts = ["two\nlines", { list: [1, "]"] }, new Date(5)]
+
 const results: ReadonlyArray<Sample> = [
   {
     name: "A result is served for as long as its own `keep`",
@@ -213,6 +215,17 @@ const results: ReadonlyArray<Sample> = [
         assert.strictEqual(yield* Dlock.cancel("cancelled"), false)
         assert.strictEqual(yield* Dlock.fanout("cancelled", notCached, { keep: long }), "cached")
         assert.strictEqual(yield* Dlock.fanout("cancelled", notCached), "not cached")
+      })
+  },
+  {
+    name: "G121: A cached stream is served part by part, and as an array to a plain `fanout`",
+    since: "4.22.0",
+    store: ({ Dlock }) => Stream.runDrain(Dlock.fanoutStream("stream", Stream.fromIterable(parts), { keep: long })),
+    read: ({ Dlock }) =>
+      Effect.gen(function*() {
+        const served = Dlock.fanoutStream("stream", Stream.fromEffect(notCached), { keep: long })
+        assert.deepStrictEqual([...yield* Stream.runCollect(served)], parts)
+        assert.deepStrictEqual(yield* Dlock.fanout("stream", notCached, { keep: long }), parts)
       })
   },
   {

@@ -10,7 +10,6 @@ import type { CancelRequest } from "../../../src/internal/port/flightStore.js"
 import type { Reply } from "../../support/lua/interpreter.js"
 import type { Asked, Part } from "../asked.js"
 import type { FlightView } from "../backend.js"
-import { present } from "../library.js"
 import type { Process } from "../process.js"
 import type { Server } from "../server.js"
 import type { World } from "../world.js"
@@ -50,7 +49,6 @@ export const exceptions = {
   granted: "its lease was granted before the cancellation",
   alone: "a private run, or one without Redis",
   unconfirmed: "the finish of its process did not reach Redis",
-  released: "its process runs 4.21, and led or had lost its place",
   overtaken: "it had lost its place, and a new call came first",
   lost: "Redis lost the write",
   retention: "it was away for longer than the retention"
@@ -140,7 +138,7 @@ export class CancelJudge {
     const flight = flights?.live.values().find((flight) => flight.id === id && has(flight))
     const isCounted = process === call.process && flight === flights?.open.get(id) ||
       asker.askedAt < (flight && this.runningAt.get(flight) || -Infinity)
-    const isKnownEarlier = isCounted && process.library === present ||
+    const isKnownEarlier = isCounted ||
       judge.hasSoundClocks(process) && now - arrivedAt > judge.cache.clockErrorAt(process, arrivedAt) + 4
     const placeOf = ({ state }: Flight): Standing["place"] => {
       const token = state._tag === "Finishing"
@@ -192,7 +190,6 @@ export class CancelJudge {
     const { flights, now } = this.world
     if (place === "outside" || place === "finished") return exceptions[place]
     if (place === "alone" || run.token === undefined) return exceptions.alone
-    if (process.library !== present && place !== "follows") return exceptions.released
     const grantedAt = this.grantedAt.get(run.token.name) ?? Infinity
     if (isStart && grantedAt <= at) return exceptions.granted
     if (!isStart && run.process === process && grantedAt <= at && !run.isAnswered) return exceptions.unconfirmed
@@ -203,13 +200,13 @@ export class CancelJudge {
   }
 
   /** The caller has failed because of a cancellation. */
-  onToldCancelled(asker: Asker, reason: string): void {
+  onToldCancelled(asker: Asker): void {
     const { world } = this
     const { arrivedAt, id, isPush, process } = asker
-    const isPresent = process.library === present
     world.log(process.name, () => `is told of a cancel of ${id}`)
-    world.count(`${isPush ? "pushes" : "callers"} cancelled${isPresent ? "" : " in a release"}`)
-    if (reason !== (isPresent ? "Cancelled" : "Interrupted")) world.violate("R90: a cancel has its reason", reason)
+    world.count(`${isPush ? "pushes" : "callers"} cancelled`)
+    const isByOther = this.cancellations.some(({ call }) => call.id === id && call.process.library !== process.library)
+    if (isByOther) world.count("callers cancelled by another release")
     const ofId = this.cancellations.filter(({ call }) => call.id === id)
     if (ofId.some(({ at, call }) => arrivedAt <= Math.min(at, call.returnedAt) + 0.001)) return
     // Its process has called `cancel` since, which may find that another has already ended the run.
@@ -224,7 +221,3 @@ export class CancelJudge {
     world.violate("R90: a later caller is never cancelled", `${process.name} asked for ${id} at ${arrivedAt}`)
   }
 }
-
-/** Whether the error is a cancellation, which 4.21 calls `Interrupted`. */
-export const isCancellation = (error: { readonly message?: string } | undefined): boolean =>
-  error?.message?.includes("`cancel` was called") === true

@@ -7,7 +7,6 @@ import * as Option from "effect/Option"
 import type * as Dlock from "../../../src/Dlock.js"
 import type { Process } from "../process.js"
 import type { World } from "../world.js"
-import { isCancellation } from "./cancelJudge.js"
 import type { FlightProfile } from "./profile.js"
 import { keepOf, limitOf } from "./profile.js"
 
@@ -42,7 +41,7 @@ export const push = (
       if (Exit.isSuccess(exit)) return judge.onTold(asker, exit.value.run, keep > 0 ? slackMillis() : 0)
       const error: any = Option.getOrUndefined(Cause.findErrorOption(exit.cause))
       world.count(`pushes told ${error?._tag} ${error?.reason}`)
-      if (isCancellation(error)) return judge.cancels.onToldCancelled(asker, error.reason)
+      if (error?.reason === "Cancelled") return judge.cancels.onToldCancelled(asker)
       if (error?.reason === "Interrupted") return judge.limits.onToldInterrupted(asker)
       const isFine = error?._tag === "BackendError" ||
         (error?._tag === "FanoutError" && ["Abandoned", "Refused"].includes(error.reason))

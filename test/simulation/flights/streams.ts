@@ -5,7 +5,6 @@ import * as Exit from "effect/Exit"
 import * as Predicate from "effect/Predicate"
 import * as Stream from "effect/Stream"
 import type * as Dlock from "../../../src/Dlock.js"
-import { makeFanoutStream } from "../../../src/internal/api/fanout/stream.js"
 import type { World } from "../world.js"
 import type { Asker, Run } from "./judge.js"
 
@@ -59,7 +58,7 @@ export const view = (
         return drain
       }), options)
   // SAFETY: the source needs no services.
-  const fanoutStream = makeFanoutStream(fanout as unknown as Dlock.Service["fanout"])
+  const fanoutStream = asker.process.library.makeFanoutStream(fanout as unknown as Dlock.Service["fanout"])
   const stream = fanoutStream(asker.id, Stream.suspend(() => source), options)
   const parts: Array<Part> = []
   const viewing = Stream.runForEach(stream, (part) =>

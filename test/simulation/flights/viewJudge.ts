@@ -59,6 +59,11 @@ export class ViewJudge {
     const isWithinReach = ({ acceptedAt = Infinity, cachedMillis, id }: Run) =>
       id === asker.id &&
       (cachedMillis > 0 || acceptedAt >= asker.arrivedAt || !world.flights.hasSoundClocks(asker.process))
+    // A stream has no private runs, so `localErrors` turns the failure of another process into a restart.
+    const hasFailedElsewhere = this.produced.keys().some((run) =>
+      isWithinReach(run) && run.isFailure && run.process !== asker.process
+    )
+    if (asker.localErrors && hasFailedElsewhere) return world.count("viewers told of a failure in another process")
     const hasReason = this.produced.entries().some(([run, parts]) =>
       isWithinReach(run) && seen.some((part, i) => part !== (parts[i] ?? part))
     )

@@ -10,10 +10,8 @@ import type * as Dlock from "../../../src/Dlock.js"
 import type { Flight } from "../../../src/internal/flight/flight.js"
 import type { Flights } from "../../../src/internal/flight/flightEngine.js"
 import type { FlightStore } from "../../../src/internal/port/flightStore.js"
-import { present } from "../library.js"
 import type { Member, World } from "../world.js"
 import { withBlock } from "./blocks.js"
-import { isCancellation } from "./cancelJudge.js"
 import type { Asker, Run } from "./judge.js"
 import type { Limits, Refresh } from "./limitJudge.js"
 import type { FlightProfile } from "./profile.js"
@@ -57,7 +55,7 @@ export class FlightCaller {
     const { random } = world
     const anyId = () => random.chance(0.2) ? pushId : `f${random.index(profile.ids)}`
     if (random.chance(profile.forgets)) return this.forget(anyId())
-    if (process.library === present && this.does(profile.cancels)) {
+    if (this.does(profile.cancels)) {
       return Effect.catch(
         Effect.asVoid(this.service.cancel(anyId())),
         () => Effect.sync(() => world.count("cancels that failed"))
@@ -115,7 +113,7 @@ export class FlightCaller {
       ...hasAccept && { accept: this.accept(asker, () => onResult(false)) },
       keep: acceptsFailure ? () => declines ? undefined : keep : keep
     }
-    const asked = process.library === present && this.does(profile.views)
+    const asked = this.does(profile.views)
       ? view(world, asker, options, fanout)
       : fanout(profile.views > 0 ? listOf(world) : undefined, options)
     const timely = timeout === Infinity
@@ -188,7 +186,7 @@ export class FlightCaller {
     if (/run \d+/.test(text)) return text
     world.log(process.name, () => `is told ${error?._tag} ${error?.reason}`)
     world.count(`${error?._tag} of fanouts`)
-    if (isCancellation(error)) return void world.flights.cancels.onToldCancelled(asker, error.reason)
+    if (error?.reason === "Cancelled") return void world.flights.cancels.onToldCancelled(asker)
     const isInterrupted = error?._tag === "FanoutError" && error.reason === "Interrupted"
     if (isInterrupted) world.flights.limits.onToldInterrupted(asker)
     const isUnencoded = error?._tag === "FanoutError" && error.reason === "Encode"
