@@ -3,6 +3,7 @@
  * would install a second Redis client. test/package/install.test.ts runs the examples with the real package.
  */
 import * as Config from "effect/Config"
+import type * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as HttpEffect from "effect/http/HttpEffect"
 import * as HttpServer from "effect/http/HttpServer"
@@ -45,8 +46,15 @@ const serverOn = (server: Http.Server, port: number) =>
       })
   })
 
+/** The stand-in uses only the port. */
+interface Options {
+  readonly port: number
+  readonly host?: string
+  readonly gracefulShutdownTimeout?: Duration.Input
+}
+
 export const NodeHttpServer = {
-  layerConfig: (makeServer: () => Http.Server, options: Config.Wrap<{ readonly port: number }>) =>
+  layerConfig: (makeServer: () => Http.Server, options: Config.Wrap<Options>) =>
     Layer.merge(
       HttpServer.layerServices,
       Layer.effect(
