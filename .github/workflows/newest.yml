@@ -23,8 +23,8 @@ jobs:
       - run: sudo apt-get update && sudo apt-get install -y redis-server lua-check supervisor haproxy
       - name: Update the lockfiles
         run: |
-          npm pkg set 'devDependencies.@effect/platform-node-shared=^4' 'devDependencies.@effect/sql-pglite=^4'
-          npm update --package-lock-only --ignore-scripts effect @effect/platform-node-shared @effect/sql-pglite @effect/vitest ioredis ioredis5
+          npm pkg set 'devDependencies.@effect/platform-node-shared=^4' 'devDependencies.@effect/sql-pglite=^4' 'devDependencies.@effect/ai-openai-compat=^4'
+          npm update --package-lock-only --ignore-scripts effect @effect/ai-openai-compat @effect/platform-node-shared @effect/sql-pglite @effect/vitest ioredis ioredis5
           (cd effect3 && npm update --package-lock-only effect @effect/platform @effect/vitest)
           cd test/system/clients/packages
           npm pkg set 'dependencies.@effect/platform-node=^4' 'dependencies.@effect/platform-node-shared=^4' 'dependencies.@effect/sql-pg=^4'
