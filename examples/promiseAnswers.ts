@@ -1,29 +1,61 @@
-import { type LanguageModel, streamText } from "ai"
+import { type FinishReason, type LanguageModel, streamText } from "ai"
 import { DlockPromise } from "effect-dlock"
 import { Router } from "express"
 
-export interface Answers {
-  get(id: string): Promise<{ prompt: string; text?: string; isStopped?: boolean } | undefined>
-  update(id: string, fields: { text: string } | { isStopped: true }): Promise<void>
+export interface Row {
+  readonly prompt: string
+  readonly text?: string
+  readonly draft?: string
+  readonly isStopped?: boolean
 }
 
+export interface Answers {
+  get(id: string): Promise<Row | undefined>
+  update(id: string, fields: Partial<Row>): Promise<void>
+}
+
+const wholeReasons: ReadonlyArray<FinishReason> = ["stop", "length", "content-filter", "tool-calls"]
+const unbuffered = { "cache-control": "no-cache, no-transform", "x-accel-buffering": "no" }
+
 export const answerRoutes = (locks: DlockPromise.Instance, model: LanguageModel, answers: Answers): Router => {
+  /** Calls the model. Saves a whole answer as `text`, and any other as `draft`. */
+  async function* generate(id: string, prompt: string, signal: AbortSignal) {
+    let text = ""
+    let isWhole = false
+    try {
+      const result = streamText({ model, prompt, abortSignal: signal })
+      for await (const part of result.textStream) {
+        text += part
+        yield part
+      }
+      isWhole = wholeReasons.includes(await result.finishReason)
+      if (!isWhole) throw new Error("The answer is incomplete")
+    } finally {
+      await answers.update(id, isWhole ? { text } : { draft: text })
+    }
+  }
+
   const watch = (id: string, disconnected: AbortSignal) =>
     locks.fanoutStream(`answer:${id}`, async function*({ signal }) {
-      const row = await answers.get(id)
-      if (row?.text !== undefined) return yield row.text
-      if (row === undefined || row.isStopped) throw new Error("The answer is not wanted")
-      const result = streamText({ model, prompt: row.prompt, abortSignal: signal })
-      yield* result.textStream
-      if (["error", "other"].includes(await result.finishReason)) throw new Error("The answer is incomplete")
-      await answers.update(id, { text: await result.text })
-    }, { keep: "1 hour", linger: "5 minutes", signal: disconnected })
+      // `cancel` does not wait for the source, so without this lock a quick reload would miss the draft.
+      const lock = await locks.acquire(`draft:${id}`, { wait: "15 seconds", signal })
+      try {
+        const row = await answers.get(id)
+        if (row?.text !== undefined) return yield row.text
+        if (row?.isStopped) yield row.draft ?? ""
+        if (row === undefined || row.isStopped) throw new Error("The answer is not wanted")
+        yield* generate(id, row.prompt, signal)
+      } finally {
+        await lock.release().catch(console.error) // a lost lock must not fail a whole answer
+      }
+    }, { keep: "1 hour", linger: "5 minutes", maxRun: "30 minutes", signal: disconnected })
 
   return Router().get("/answers/:id", async (request, response) => {
     if (response.destroyed) return
     const disconnected = new AbortController()
     response.on("close", () => disconnected.abort())
-    response.writeHead(200, { "content-type": "text/event-stream" })
+    response.writeHead(200, { "content-type": "text/event-stream", ...unbuffered })
+    response.write("retry: 1000\n\n")
     try {
       for await (const part of watch(request.params.id, disconnected.signal)) {
         response.write(`data: ${JSON.stringify(part)}\n\n`)

@@ -1,7 +1,11 @@
 /** The routes of docs/streams.md on two servers, with that page's script, the real providers and a mock model. */
+import { createAnthropic } from "@ai-sdk/anthropic"
+import { createOpenAI } from "@ai-sdk/openai"
 import { createOpenAICompatible } from "@ai-sdk/openai-compatible"
 import { OpenAiClient, OpenAiLanguageModel } from "@effect/ai-openai-compat"
 import { NodeHttpServer } from "@effect/platform-node"
+import type { LanguageModel } from "ai"
+import compression from "compression"
 import { Clock, Config, Effect, Layer, ManagedRuntime, Stream } from "effect"
 import { Dlock, DlockPromise } from "effect-dlock"
 import { FetchHttpClient, HttpRouter } from "effect/http"
@@ -24,6 +28,7 @@ import { redisUrl } from "../../support/needs.js"
 import { freePort } from "../../support/redisServer.js"
 import { waitFor } from "../../support/until.js"
 import { spawnWorker } from "../../support/workers.js"
+import { startBrowser } from "../../system/servers/chromium.js"
 import { textOf } from "../listings.js"
 
 // The stand-in neither streams nor notices a disconnect.
@@ -80,6 +85,7 @@ const runOf = (response: ServerResponse) => {
   response.writeHead(200, { "content-type": "text/event-stream" })
   return {
     isOpen: () => !response.destroyed,
+    send,
     say: (content: string) => choose({ delta: { content } }),
     finish: (reason = "stop") => {
       choose({ delta: {}, finish_reason: reason })
@@ -190,7 +196,7 @@ const setUp = async (serve: Serve, context: TestContext) => {
 const complete = ["complete", "One\n\ntwo"]
 const incomplete = ["incomplete", "One\n\n"]
 
-describe.for(Object.entries(apis))("With %s", ([api, serve]) => {
+describe.for(Object.entries(apis))("With %s", ([, serve]) => {
   it("The request that started an answer can abort, and the others get all of it", async (context) => {
     const { a, first, onA, onB, runs } = await setUp(serve, context)
     await onA.leave()
@@ -231,9 +237,54 @@ describe.for(Object.entries(apis))("With %s", ([api, serve]) => {
     await onB.stop()
     expect([await onA.end(), await onB.end()]).toEqual([incomplete, incomplete])
     await waitFor(() => !first.isOpen())
-    expect(await a.open().end()).toEqual(api === "Effect" ? incomplete : ["incomplete", ""])
+    expect(await a.open().end()).toEqual(incomplete)
     expect(await b.open(randomUUID()).end()).toEqual(["incomplete", ""])
     expect(runs).toHaveLength(1)
+  })
+
+  it.for(["no finish reason", "an unknown finish reason"])(
+    "The server neither caches nor saves an answer that ends quietly with %s",
+    async (ending, context) => {
+      const { b, first, id, onA, onB, rows, run } = await setUp(serve, context)
+      if (ending === "no finish reason") first.cutOff()
+      else first.finish("overloaded")
+      expect([await onA.end(), await onB.end()]).toEqual([incomplete, incomplete])
+      expect(rows.get(id)?.text).toBeUndefined()
+      const reloaded = b.open()
+      const second = await run(1)
+      second.say("Again")
+      second.finish()
+      expect(await reloaded.end()).toEqual(["complete", "Again"])
+    }
+  )
+
+  it("The server shows the draft to a reload that arrives before the stopped run has saved it", async (context) => {
+    const { answers, b, id, onB, runs } = await setUp(serve, context)
+    const slowWrite = Promise.withResolvers<void>()
+    context.onTestFinished(() => slowWrite.resolve())
+    const { update } = answers
+    answers.update = async (id, fields) => {
+      if (fields.draft !== undefined) await slowWrite.promise
+      await update(id, fields)
+    }
+    await onB.stop()
+    expect(await onB.end()).toEqual(incomplete)
+    const reloaded = b.open()
+    await using locks = DlockPromise.make({ url: redisUrl() })
+    await waitFor(async () => (await locks.inspect(`draft:${id}`)).waiting === 1)
+    slowWrite.resolve()
+    expect(await reloaded.end()).toEqual(incomplete)
+    expect(runs).toHaveLength(1)
+  })
+
+  it("The server sends its headers and a first line before the model's first word", async (context) => {
+    const { a, insert, run } = await setUp(serve, context)
+    const { body, headers } = await fetch(`${a.origin}/answers/${insert()}`)
+    await run(1)
+    expect(headers.get("cache-control")).toBe("no-cache, no-transform")
+    expect(headers.get("x-accel-buffering")).toBe("no")
+    const { value } = await body!.pipeThrough(new TextDecoderStream()).getReader().read()
+    expect(value).toBe("retry: 1000\n\n")
   })
 
   it("After a restart the page clears its text, and joins the new run", async (context) => {
@@ -249,16 +300,147 @@ describe.for(Object.entries(apis))("With %s", ([api, serve]) => {
   })
 })
 
-describe("The server for Effect", () => {
-  it("sends its headers and a first line before the model's first word", async (context) => {
-    const { a, insert } = await setUp(withEffect(), context)
-    const { body, headers } = await fetch(`${a.origin}/answers/${insert()}`)
-    expect(headers.get("cache-control")).toBe("no-cache, no-transform")
-    expect(headers.get("x-accel-buffering")).toBe("no")
-    const { value } = await body!.pipeThrough(new TextDecoderStream()).getReader().read()
-    expect(value).toBe("retry: 1000\n\n")
+/** Serves the promise routes after the handlers of `app`, and returns the origin. */
+const listen = async (app: express.Express, model: LanguageModel, answers: Table, { onTestFinished }: TestContext) => {
+  const locks = DlockPromise.make({ url: redisUrl(), drainTimeout: 1 })
+  const server = app.use(WithPromises.answerRoutes(locks, model, answers)).listen(0, "127.0.0.1")
+  onTestFinished(async () => {
+    server.close().closeAllConnections()
+    await locks.close()
+  })
+  await once(server, "listening")
+  return originOf(server)
+}
+
+const usage = { input_tokens: 1, output_tokens: 2 }
+const item = { type: "message", id: "1" }
+
+/** Each API's events before the text, for a piece of it, and after it. */
+const providers = {
+  OpenAI: {
+    modelAt: (baseURL: string) => createOpenAI({ baseURL, apiKey: "mock" })("mock"),
+    opening: [
+      { type: "response.created", response: { id: "1", created_at: 1, model: "mock" } },
+      { type: "response.output_item.added", output_index: 0, item }
+    ],
+    delta: (delta: string) => ({ type: "response.output_text.delta", item_id: item.id, output_index: 0, delta }),
+    closing: [
+      { type: "response.output_item.done", output_index: 0, item },
+      { type: "response.completed", response: { usage } }
+    ]
+  },
+  Anthropic: {
+    modelAt: (baseURL: string) => createAnthropic({ baseURL, apiKey: "mock" })("mock"),
+    opening: [
+      { type: "message_start", message: { id: "1", model: "mock", role: "assistant", content: [], usage } },
+      { type: "content_block_start", index: 0, content_block: { type: "text", text: "" } }
+    ],
+    delta: (text: string) => ({ type: "content_block_delta", index: 0, delta: { type: "text_delta", text } }),
+    closing: [
+      { type: "content_block_stop", index: 0 },
+      { type: "message_delta", delta: { stop_reason: "end_turn" }, usage },
+      { type: "message_stop" }
+    ]
+  }
+}
+
+describe("The routes for promises", () => {
+  it.for(Object.entries(providers))(
+    "neither cache nor save a response of %s that ends early",
+    async ([, { closing, delta, modelAt, opening }], context) => {
+      const { answers, insert, rows, run, url } = await startMocks(context)
+      const origin = await listen(express(), modelAt(url), answers, context)
+      const id = insert()
+      const view = async (index: number, events: ReadonlyArray<object>) => {
+        const page = openPage(id, () => origin, context)
+        const model = await run(index)
+        for (const event of events) model.send(event)
+        model.cutOff()
+        return page.end()
+      }
+      const half = [...opening, delta("One\n\n")]
+      expect(await view(0, half)).toEqual(incomplete)
+      expect(rows.get(id)?.text).toBeUndefined()
+      expect(await view(1, [...half, delta("two"), ...closing])).toEqual(complete)
+      expect(rows.get(id)?.text).toBe("One\n\ntwo")
+    }
+  )
+
+  it("finish an answer that has lost its lock, and log the loss", async (context) => {
+    const log = vi.spyOn(console, "error")
+    context.onTestFinished(() => log.mockRestore())
+    const { first, id, onB, rows } = await setUp(withPromises, context)
+    await using locks = DlockPromise.make({ url: redisUrl() })
+    await locks.forceRelease(`draft:${id}`)
+    first.say("two")
+    first.finish()
+    expect(await onB.end()).toEqual(complete)
+    expect(rows.get(id)?.text).toBe("One\n\ntwo")
+    expect(log).toHaveBeenCalledWith(expect.any(DlockPromise.LockLostError))
+  })
+})
+
+describe("In Chromium, behind `compression()`", () => {
+  const openTab = async (app: express.Express, context: TestContext) => {
+    const mocks = await startMocks(context)
+    const html = `<p id="output"></p><p id="label"></p><button id="stopButton">Stop</button>
+      <script>const id = "${mocks.insert()}"; ${script}</script>`
+    app.use(compression()).get("/", (_, response) => void response.send(html))
+    const model = createOpenAICompatible({ name: "mock", baseURL: mocks.url })("mock")
+    const origin = await listen(app, model, mocks.answers, context)
+    const browser = await startBrowser()
+    context.onTestFinished(() => browser.close())
+    const tab = await browser.newPage()
+    await tab.goto(origin)
+    const shows = (selector: string, text: string) =>
+      waitFor(() => tab.textContent(selector), undefined, (shown) => shown === text)
+    return { ...mocks, shows, tab }
+  }
+
+  it("the page connects before the model's first word, and shows each word before the next", async (context) => {
+    const { run, shows, tab } = await openTab(express(), context)
+    const model = await run(0)
+    await waitFor(() => tab.evaluate("events.readyState === EventSource.OPEN"))
+    model.say("One")
+    await shows("#output", "One")
+    model.say(" two")
+    model.finish()
+    await shows("#label", "complete")
+    expect(await tab.textContent("#output")).toBe("One two")
   })
 
+  it("the words stay after Stop and an immediate reload", async (context) => {
+    const { run, runs, shows, tab } = await openTab(express(), context)
+    const model = await run(0)
+    model.say("One")
+    await shows("#output", "One")
+    await tab.click("#stopButton")
+    await shows("#label", "incomplete")
+    await tab.reload()
+    await shows("#label", "incomplete")
+    expect(await tab.textContent("#output")).toBe("One")
+    expect(runs).toHaveLength(1)
+  })
+
+  it("the page reconnects without a message after a dropped connection, and shows one after a 502", async (context) => {
+    const responses: Array<express.Response> = []
+    const proxy = express().get("/answers/:id", (_, response, next) => {
+      responses.push(response)
+      if (responses.length === 1) next()
+    })
+    const { run, shows, tab } = await openTab(proxy, context)
+    const model = await run(0)
+    model.say("One")
+    await shows("#output", "One")
+    responses[0]!.destroy()
+    const retried = await waitFor(() => responses[1])
+    expect(await tab.textContent("#label")).toBe("")
+    retried!.sendStatus(502)
+    await shows("#label", "disconnected: reload the page")
+  })
+})
+
+describe("The server for Effect", () => {
   it("queues a tenant's fourth answer until another ends, and serves other tenants meanwhile", async (context) => {
     const { a, b, first, insert, run, runs, tenant } = await setUp(withEffect(), context)
     a.open(insert(tenant))
@@ -296,41 +478,6 @@ describe("The server for Effect", () => {
     expect(rows.get(id)?.text).toBeUndefined()
     await using locks = DlockPromise.make({ url: redisUrl() })
     expect((await locks.inspect(`answers:${tenant}`, "semaphore")).holders).toEqual([])
-  })
-
-  it.for(["no finish reason", "an unknown finish reason"])(
-    "neither caches nor saves an answer that ends quietly with %s",
-    async (ending, context) => {
-      const { b, first, id, onA, onB, rows, run } = await setUp(withEffect(), context)
-      if (ending === "no finish reason") first.cutOff()
-      else first.finish("overloaded")
-      expect([await onA.end(), await onB.end()]).toEqual([incomplete, incomplete])
-      expect(rows.get(id)?.text).toBeUndefined()
-      const reloaded = b.open()
-      const second = await run(1)
-      second.say("Again")
-      second.finish()
-      expect(await reloaded.end()).toEqual(["complete", "Again"])
-    }
-  )
-
-  it("shows the draft to a reload that arrives before the stopped run has saved it", async (context) => {
-    const { answers, b, id, onB, runs } = await setUp(withEffect(), context)
-    const slowWrite = Promise.withResolvers<void>()
-    context.onTestFinished(() => slowWrite.resolve())
-    const { update } = answers
-    answers.update = async (id, fields) => {
-      if (fields.draft !== undefined) await slowWrite.promise
-      await update(id, fields)
-    }
-    await onB.stop()
-    expect(await onB.end()).toEqual(incomplete)
-    const reloaded = b.open()
-    await using locks = DlockPromise.make({ url: redisUrl() })
-    await waitFor(async () => (await locks.inspect(`draft:${id}`)).waiting === 1)
-    slowWrite.resolve()
-    expect(await reloaded.end()).toEqual(incomplete)
-    expect(runs).toHaveLength(1)
   })
 
   it("finishes an answer that has lost its lock and its permit, and logs both losses", async (context) => {
