@@ -112,7 +112,7 @@ const steady = async ({ ids, intervalMillis, ...work }: SteadyWork, startAt: num
 
 /** A part is a line with its number and the time of its making. */
 const stream = async (work: StreamWork, index: number): Promise<Report> => {
-  const { id, intervalMillis, isKept, parts, viewers, waitMillis } = work
+  const { id, intervalMillis, isKept, parts, streams, viewers, waitMillis } = work
   const report = { executions: 0, landed: 0, callMillis: [] as Array<number> }
   async function* source() {
     report.executions++
@@ -122,21 +122,20 @@ const stream = async (work: StreamWork, index: number): Promise<Report> => {
       if (intervalMillis > 0) await sleep(intervalMillis)
     }
   }
-  await Promise.all(
-    indices(viewers[index] ?? 0).map(async (viewer) => {
-      let count = 0
-      const onText = (text: string) => {
-        for (const line of text.split("\n").slice(0, -1)) {
-          const [part, madeAt] = line.split(" ")
-          if (Number(part) !== count++) throw new Error("a part came out of order")
-          report.callMillis.push((monotonicMicros() - Number(madeAt)) / 1000)
-        }
+  const view = async (stream: number, viewer: number) => {
+    let count = 0
+    const onText = (text: string) => {
+      for (const line of text.split("\n").slice(0, -1)) {
+        const [part, madeAt] = line.split(" ")
+        if (Number(part) !== count++) throw new Error("a part came out of order")
+        report.callMillis.push((monotonicMicros() - Number(madeAt)) / 1000)
       }
-      if (index + viewer > 0) await sleep(waitMillis / 2)
-      await can(session.view)({ id, isKept, source, onText })
-      if (count === parts) report.landed++
-    })
-  )
+    }
+    if (index + viewer > 0) await sleep(waitMillis / 2)
+    await can(session.view)({ id: `${id}:${stream}`, isKept, source, onText })
+    if (count === parts) report.landed++
+  }
+  await Promise.all(indices(streams).flatMap((stream) => indices(viewers[index] ?? 0).map((one) => view(stream, one))))
   return report
 }
 

@@ -43,7 +43,9 @@ export interface SteadyWork {
 export interface StreamWork {
   readonly kind: "stream"
   readonly id: string
-  /** Their number in each process. */
+  /** How many run concurrently. */
+  readonly streams: number
+  /** Their number for each stream, in each process. */
   readonly viewers: ReadonlyArray<number>
   readonly parts: number
   /** The pause before the first part. */

@@ -61,7 +61,7 @@ export const lookupOf = (
 })
 
 /** `serverMillisAtMost` gives the latest time that the server's clock can have shown at a local time. */
-export const mayHave = (
+const mayHave = (
   caller: Caller,
   { cached, admittedCalls, finishedAt, forgottenAt, knownRunningAt, payload }: SharedOutcome,
   now: number,
@@ -78,4 +78,35 @@ export const mayHave = (
   }
   if (forgottenAt === undefined || isAdmitted(caller, admittedCalls)) return true
   return forgottenAt === "unknown" ? !needsAdmission(caller.terms) : cameBefore(forgottenAt)
+}
+
+/** What a flight has learned about the order of its calls and the store's events. */
+export interface History {
+  /** When another server last took over while the flight was live. */
+  readonly serverChangedAt: number
+  /** The calls up to this number came before a cancellation that it may get (R90, cancellations). */
+  readonly earlierCalls: number
+}
+
+/** More than the error in what a process knows of a server's clock. */
+const clockErrorMillis = 1_000
+
+/** Which callers of a flight may have its outcome. `serverMillisAtMost` is as in `mayHave`. */
+export const admission = (
+  { earlierCalls, serverChangedAt }: History,
+  outcome: SharedOutcome,
+  now: number,
+  serverMillisAtMost: (localMillis: number) => number
+): (caller: Caller) => boolean => {
+  // R32 (no outdated outcomes): the clock of a new server cannot date what happened on the former one.
+  const onSameServer = (localMillis: number): number =>
+    Math.min(localMillis, outcome.knownRunningAt) < serverChangedAt ? Infinity : serverMillisAtMost(localMillis)
+
+  const wasCancelled = ({ arrivedAt, number }: Caller): boolean => {
+    if (!outcome.isCancelled || number > earlierCalls) return false
+    // R90 (cancellations): a new server may have lost the join, and still have a cancellation from before it.
+    return arrivedAt >= serverChangedAt || serverMillisAtMost(arrivedAt) <= outcome.finishedAt + clockErrorMillis
+  }
+
+  return (caller) => wasCancelled(caller) || mayHave(caller, outcome, now, onSameServer)
 }

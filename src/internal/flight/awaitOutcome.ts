@@ -21,7 +21,7 @@ export const awaitOutcome = (flights: Flights, caller: Caller, alone = false, st
     if (flights.closed) return resume(Effect.fail(flights.options.toPublicError(Errors.closed("join"))))
     const outcome = caller.privateRun?.outcome
     if (outcome) return resume(Effect.succeed({ _tag: "Delivery", outcome, served: "shared", cachedRun: undefined }))
-    if (alone) caller.terms.onAlone?.()
+    if (alone) caller.terms.http?.onAlone?.()
     const flight = flights.attach(caller, alone, (end) => {
       Edition.callIsolatingThrows(resume, onShallowStack(afterFlight(flights, caller, alone, startOver, end)))
     })

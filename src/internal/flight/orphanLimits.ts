@@ -14,14 +14,17 @@ const stopped = fanoutError("Interrupted", "").slice(0, -`"]`.length)
 export class OrphanLimits {
   private readonly millisById = new Map<string, number>()
 
-  millisFor({ id, terms: { orphanMillis } }: Caller): number {
+  millisFor({ id, terms }: Caller): number {
+    const orphanMillis = terms.http?.orphanMillis
     return orphanMillis === undefined ? Infinity : this.millisById.get(id) ?? orphanMillis
   }
 
   /** A run that the caller has led or followed has ended. */
   onEnd(caller: Caller | undefined, payload: string): void {
     // A job that was interrupted before its limit does not show how long it needs.
-    if (caller?.terms.orphanMillis === undefined || payload.startsWith(interrupted) || isCancelled(payload)) return
+    if (caller?.terms.http?.orphanMillis === undefined || payload.startsWith(interrupted) || isCancelled(payload)) {
+      return
+    }
     const { millisById } = this
     const millis = this.millisFor(caller)
     millisById.delete(caller.id)

@@ -1,21 +1,39 @@
 /**
  * The parts that a flight's job has produced so far, and their way to its viewers in all processes (R91, previews). The
- * store never keeps them, and the outcome has them all, so a lost message costs only time.
+ * store never keeps them, and a successful outcome has them all, so a lost message costs only time.
  *
  * A follower tells the leader how many parts it has. From then on it gets pages: the index of the first part, and then a
  * part on each line.
  */
 import * as Effect from "effect/Effect"
-import type { FlightStore, Relayed } from "../port/flightStore.js"
+import type { FlightAnswer, FlightStore, Relayed } from "../port/flightStore.js"
 import { relayedLengthMax } from "../port/flightStore.js"
 import { mayView } from "./admission.js"
 import type { Caller } from "./caller.js"
 import type { FlightState } from "./flightMachine.js"
 import { tokenOf } from "./flightMachine.js"
+import { isSuccess } from "./payload.js"
 
-/** What a preview needs of `Flights`, and of its `Flight`. */
-type Engine = Readonly<{ store: FlightStore; subscribed: boolean; fork: (effect: Effect.Effect<void>) => void }>
-type Owner = Readonly<{ id: string; callers: ReadonlyMap<Caller, unknown>; state: FlightState; job: unknown }>
+/** What a preview needs of `Flights`. */
+interface Engine {
+  readonly store: FlightStore
+  readonly subscribed: boolean
+  readonly fork: (effect: Effect.Effect<void>) => void
+}
+
+/** What a preview needs of its `Flight`. */
+interface Owner {
+  readonly id: string
+  readonly callers: ReadonlyMap<Caller, unknown>
+  readonly state: FlightState
+  readonly job: unknown
+}
+
+/** Renewals wait behind a page of each stream, so a page ends with the part that makes it this long. */
+const pageLength = 2 ** 16
+
+/** How long a follower waits for pages that may be lost. */
+const lastPagesMillis = 1_000
 
 export class Preview {
   /** It only grows. Another run gets another array. */
@@ -31,6 +49,17 @@ export class Preview {
   private mustAsk = false
 
   constructor(private readonly flights: Engine, private readonly flight: Owner) {}
+
+  /**
+   * How long the answer to a refresh must wait. It comes on another connection than the pages, so the news of a failure
+   * can overtake the last ones. The message with the same news comes after them, and makes the answer obsolete.
+   */
+  delayOf(answer: FlightAnswer, now: number): number {
+    const { state } = this.flight
+    if (state._tag !== "Following" || this.run === "" || !this.flights.subscribed) return 0
+    const mayLackParts = answer._tag === "Stored" || answer._tag === "Outcome" && !isSuccess(answer.payload)
+    return mayLackParts ? Math.min(lastPagesMillis, (state.giveUpAt - now) / 2) : 0
+  }
 
   /** A job starts in this process. */
   restart(): void {
@@ -48,9 +77,14 @@ export class Preview {
       parts.push(part)
       this.show()
       // Parts that come during a round trip share the next page.
-      if (this.unanswered === 0) this.sendPages()
+      if (this.unanswered === 0) this.sendPages(pageLength)
       return true
     }
+  }
+
+  /** The job has failed. Its outcome has no parts, so each follower gets as many as one message can hold. */
+  sendLastPages(): void {
+    this.sendPages(Infinity)
   }
 
   /** Shows the parts to those of these callers that may see them by now. */
@@ -63,27 +97,34 @@ export class Preview {
     const [head, ...page] = body.split("\n")
     const index = Number(head)
     if (!Number.isSafeInteger(index) || index < 0) return
-    if (page.length === 0) {
-      this.followers.set(sender, index)
-      return this.sendPages()
-    }
+    if (page.length === 0) this.onAsked(sender, index)
+    else this.onPage(sender, index, page)
+  }
+
+  private onAsked(follower: string, count: number): void {
+    this.followers.set(follower, count)
+    this.sendPages(pageLength)
+  }
+
+  private onPage(sender: string, index: number, page: ReadonlyArray<string>): void {
     // After a gap, or from a new leader.
     if (sender !== this.run || index > this.parts.length) return this.ask()
     for (const part of page.slice(this.parts.length - index)) this.parts.push(part)
     this.show()
   }
 
-  /** A part that is longer than a page, and all after it, come only with the outcome. */
-  sendPages(): void {
+  private sendPages(fullLength: number): void {
     const { flight, followers, parts } = this
     if (flight.job === undefined || followers.size === 0) return
-    for (const [from, group] of Map.groupBy(followers.keys(), (follower) => followers.get(follower) ?? 0)) {
-      let [to, length] = [from, 0]
-      while ((length += 1 + (parts[to]?.length ?? Infinity)) <= relayedLengthMax) to++
+    const byCount = Map.groupBy(followers.keys(), (follower) => followers.get(follower) ?? 0)
+    for (const [from, group] of byCount) {
+      const to = endOfPage(parts, from, fullLength)
       if (to === from) continue
       for (const follower of group) followers.set(follower, to)
       const page = [from, ...parts.slice(from, to)].join("\n")
-      this.relay(group, page, ({ gone }) => gone.forEach((follower) => followers.delete(follower)))
+      this.relay(group, page, ({ gone }) => {
+        for (const follower of gone) followers.delete(follower)
+      })
     }
   }
 
@@ -100,9 +141,16 @@ export class Preview {
     if (admitted.length + this.viewers.size === 0) return
     this.relay(run === "" ? [] : [run], String(this.parts.length), ({ leader }) => {
       if (leader === "" || flight.state._tag !== "Following") return
-      if (leader !== this.run) [this.run, this.parts, this.mustAsk] = [leader, [], true]
+      if (leader !== this.run) this.follow(leader)
       this.add(admitted)
     })
+  }
+
+  /** The request that has named this leader was not addressed to it. */
+  private follow(leader: string): void {
+    this.run = leader
+    this.parts = []
+    this.mustAsk = true
   }
 
   private admissible(callers: Iterable<Caller>): ReadonlyArray<Caller> {
@@ -122,14 +170,32 @@ export class Preview {
   }
 
   private relay(receivers: ReadonlyArray<string>, body: string, onAnswer: (answer: Relayed) => void): void {
-    const [{ id }, token] = [this.flight, tokenOf(this.flight.state)]
+    const { id, state } = this.flight
+    const token = tokenOf(state)
     if (token === undefined) return
     this.unanswered++
-    const answered = Effect.ignore(Effect.map(this.flights.store.relay({ id, token, receivers, body }), onAnswer))
-    this.flights.fork(Effect.map(answered, () => {
-      if (--this.unanswered > 0) return
-      if (this.mustAsk) this.ask()
-      this.sendPages()
-    }))
+    const answered = Effect.map(this.flights.store.relay({ id, token, receivers, body }), onAnswer)
+    this.flights.fork(Effect.map(Effect.ignore(answered), () => this.afterRelay()))
   }
+
+  private afterRelay(): void {
+    this.unanswered--
+    if (this.unanswered > 0) return
+    if (this.mustAsk) this.ask()
+    this.sendPages(pageLength)
+  }
+}
+
+/** The index after the page's last part. A part that no message can hold, and all after it, come only with the outcome. */
+const endOfPage = (parts: ReadonlyArray<string>, from: number, fullLength: number): number => {
+  let end = from
+  let length = 0
+  while (length < fullLength) {
+    const part = parts[end]
+    if (part === undefined) break
+    length += "\n".length + part.length
+    if (length > relayedLengthMax) break
+    end++
+  }
+  return end
 }

@@ -15,12 +15,15 @@ import type { BackendError, FanoutError, InvalidKeyError } from "../../DlockErro
 import type * as Fanout from "../../Fanout.js"
 import { logWarning } from "../diagnostics/log.js"
 import { makeSecret } from "../util/tokens.js"
+import { fanoutForHttp } from "./entry.js"
 import * as Freshness from "./freshness.js"
 import * as Outcome from "./storedResponse.js"
 
 export interface CacheSettings {
   /** 0 for no cache. */
   readonly keepMillis: number
+  /** See `HttpTerms`. */
+  readonly orphanMillis: number | undefined
   readonly fanout: Fanout.AnyOptions & { readonly schema: typeof Outcome.schema }
 }
 
@@ -69,9 +72,11 @@ const generationFor = (
     const millisOf = (generation: unknown) => (isUnwritten(generation) ? generationMillis : writeMillis)(keepMillis)
     const schema = { success: Schema.String, error: Schema.String, keepMillis: millisOf, isInternal: true }
     const keep = purpose === "read" ? Math.min(writeMillis(keepMillis), 365 * dayMillis) : undefined
-    const options = { onBackendError, ttl, keep, schema, onAlone: () => isKnown = false }
+    const options = { onBackendError, ttl, keep, schema }
+    const onAlone = () => isKnown = false
     const start = Effect.sync(() => (purpose === "read" ? unwritten : "") + makeSecret())
-    return Effect.map(dlock.fanout(generationId, start, options), (generation) => isKnown ? generation : undefined)
+    const shared = fanoutForHttp(dlock, generationId, start, options, { onAlone })
+    return Effect.map(shared, (generation) => isKnown ? generation : undefined)
   })
 
 /**
@@ -161,12 +166,13 @@ const withFailures = <R>(
 
 const joinFlight = <R>(
   dlock: Dlock.Service,
+  { fanout, orphanMillis }: CacheSettings,
   { id, logName }: ShareableRequest,
   job: Effect.Effect<Outcome.HttpOutcome, never, R>,
-  options: CacheSettings["fanout"] & { readonly accept?: (cached: Outcome.HttpOutcome) => boolean }
+  caching?: { readonly keep: number | undefined; readonly accept: (cached: Outcome.HttpOutcome) => boolean }
 ): Effect.Effect<Outcome.HttpOutcome, SharingError, R> => {
-  const named = { logName, ...options }
-  return withFailures(dlock.fanout(id, Effect.flatMap(job, Outcome.toExit), named))
+  const shared = Effect.flatMap(job, Outcome.toExit)
+  return withFailures(fanoutForHttp(dlock, id, shared, { ...fanout, ...caching }, { logName, orphanMillis }))
 }
 
 /** One caller's way through the cache. */
@@ -204,7 +210,7 @@ class CachedRead<R> {
       this.wasCached = true
       return rejected === undefined || storedOf(cached)?.at !== rejected.at
     }
-    return joinFlight(this.dlock, this.request, this.storableJob, { ...this.settings.fanout, keep, accept })
+    return joinFlight(this.dlock, this.settings, this.request, this.storableJob, { keep, accept })
   }
 
   private get storableJob(): Effect.Effect<Outcome.HttpOutcome, never, R> {
@@ -265,7 +271,7 @@ export const share = <R>(
   request: ShareableRequest,
   job: Effect.Effect<Outcome.HttpOutcome, never, R>
 ): Effect.Effect<Outcome.HttpOutcome, SharingError, R> => {
-  if (settings.keepMillis === 0) return joinFlight(dlock, request, job, settings.fanout)
+  if (settings.keepMillis === 0) return joinFlight(dlock, settings, request, job)
   // The generation is read while the response is requested, so a silent Redis delays a request only once.
   const forked = generationFor("read", dlock, settings, request.generationId).pipe(
     Effect.map((stored) => stored && (request.ownWrite ?? "") + stored),

@@ -75,7 +75,7 @@ const decode = <Req>(options: HttpFanout.Options<Req>): HttpSettings<Req> => {
   )
   const maxMillis = Durations.finiteMillis("maxBodyTime", options.maxBodyTime ?? defaults.maxBodyTime)
   const maxPayloadBytes = Math.ceil(maxBytes / 3) * 4 + overheadBytes
-  const fanout = { ttl, maxRun, onBackendError, maxPayloadBytes, ...maxRun === undefined && { orphanMillis } }
+  const fanout = { ttl, maxRun, onBackendError, maxPayloadBytes }
   // This refuses invalid options now, and not at the first request.
   const { maxRunMillis } = FanoutOptions.decode(fanout, {
     ttlMillis: maxMillis,
@@ -95,6 +95,7 @@ const decode = <Req>(options: HttpFanout.Options<Req>): HttpSettings<Req> => {
     limits: { maxBytes, maxTime: Duration.millis(maxMillis) },
     maxRunMillis,
     keepMillis,
+    orphanMillis: maxRun === undefined ? orphanMillis : undefined,
     fanout: { ...fanout, schema: Outcome.schema }
   }
 }

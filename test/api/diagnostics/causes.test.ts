@@ -229,7 +229,7 @@ test(
   (_, timeline) =>
     Effect.gen(function*() {
       const world = yield* setup(timeline)
-      const options = { logName: "GET …", keep: 0 }
+      const options = { http: { logName: "GET …" }, keep: 0 }
       const hold: Holder = ({ dlock }, job) => dlock.fanout("secret", job, options)
       assert.include(
         yield* reportOf(world, hold, world.refuse, "lost its lease"),

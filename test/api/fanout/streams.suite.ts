@@ -1,5 +1,6 @@
 /** `fanoutStream`. */
 import { assert, describe } from "@effect/vitest"
+import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
@@ -219,6 +220,29 @@ export const streams = ({ elapse, makeServer, test }: World) => {
           assert.isFalse(runs[0]!.isOpen)
         }))
     }
+
+    test("G39: `Encode` names the part that cannot be stored, with or without a schema", () =>
+      Effect.gen(function*() {
+        const { dlock } = yield* Effect.flatten(makeServer)
+        const source = Stream.make({ link: "a" }, { link: "b" }, { link: new URL("redis://host") })
+        const messageWith = (options?: Options) =>
+          Effect.flatMap(newKey, (id) => Effect.flip(Stream.runDrain(dlock.fanoutStream(id, source, options))))
+            .pipe(Effect.map(String))
+        assert.include(yield* messageWith(), "$[2].link is an instance of URL")
+        const schema = { success: Schema.Struct({ link: Schema.String }), error: Schema.Never }
+        const withSchema = yield* messageWith({ schema })
+        assert.include(withSchema, "$[2]: ")
+        assert.notInclude(withSchema, "[0]")
+      }))
+
+    test("A source that is no stream is a defect that names it", () =>
+      Effect.gen(function*() {
+        const [{ dlock }, id] = [yield* Effect.flatten(makeServer), yield* newKey]
+        // @ts-expect-error: that is a source for promises
+        const source: Stream.Stream<never> = async function*() {}
+        const exit = yield* Effect.exit(Stream.runDrain(dlock.fanoutStream(id, source)))
+        assert.include(String(Exit.isFailure(exit) && Cause.squash(exit.cause)), "`fanoutStream` must be a Stream")
+      }))
 
     test("`schema.success` describes one part, whereas `keep`, `accept` and a plain `fanout` get the list", () =>
       Effect.gen(function*() {

@@ -10,7 +10,7 @@ import { World } from "./search.js"
 
 type Start = (dlock: Dlock.Service, job: Effect.Effect<unknown>) => Effect.Effect<unknown, unknown, Scope.Scope>
 
-const named = { logName: "GET …", keep: 0 }
+const named = { http: { logName: "GET …" }, keep: 0 }
 
 const kinds: Readonly<Record<string, Start>> = {
   [`the shared jobs "k"`]: (dlock, job) => dlock.fanout("k", job),

@@ -1,6 +1,8 @@
 /** What the iterator of `fanoutStream` adds to the rules of a shared stream. */
 import { assert, it } from "@effect/vitest"
 import { AsyncLocalStorage } from "node:async_hooks"
+import { once } from "node:events"
+import { Readable } from "node:stream"
 import { setImmediate } from "node:timers/promises"
 import { vi } from "vitest"
 import { Dlock, DlockPromise } from "../../../src/index.js"
@@ -74,6 +76,55 @@ test("The exception of a source comes after its parts", async ({ a, key }) => {
   assert.strictEqual(await rejectionOf(Array.fromAsync(a.fanoutStream(key, source), (part) => parts.push(part))), error)
   assert.deepStrictEqual(parts, [1])
 })
+
+test("A generator that delegates to the stream passes a disconnect on, and the source stops", async ({ a, key }) => {
+  const { source, stopped } = quietSource()
+  const outer = (async function*() {
+    yield* a.fanoutStream(key, source)
+  })()
+  await outer.next()
+  const gone = new Error("the client has gone")
+  assert.strictEqual(await rejectionOf(outer.throw(gone)), gone)
+  await stopped
+})
+
+test("Destroying a `Readable` stops the source, although a read is waiting", async ({ a, key }) => {
+  const { source, stopped } = quietSource()
+  const readable = Readable.from(a.fanoutStream(key, source))
+  await once(readable, "data")
+  readable.destroy(new Error("the client has gone"))
+  await Promise.all([once(readable, "error"), stopped])
+})
+
+test("`await using` ends the stream", async ({ a, key }) => {
+  const { source, stopped } = quietSource()
+  {
+    await using parts = a.fanoutStream(key, source)
+    await parts.next()
+  }
+  await stopped
+})
+
+test("A job cannot return the stream, whose source would run after the permit's release", async ({ a, key }) => {
+  const call = a.semaphore(key, { permits: 1 }).withPermits(1, () => a.fanoutStream(key, of(1)))
+  assert.match(String(await rejectionOf(call)), /^TypeError.*returned a generator/)
+})
+
+for (
+  const [name, returned, advice] of [
+    ["a `Response`", new Response("text"), "return its `body`"],
+    ["an object", { text: "whole" }, "use `fanout`"],
+    ["nothing", undefined, "use `fanout`"]
+  ] as const
+) {
+  test(`A source that returns ${name} gets a message that names it`, async ({ a, key }) => {
+    // @ts-expect-error: it is no async iterable
+    const error = await rejectionOf(Array.fromAsync(a.fanoutStream(key, async () => returned)))
+    assert.instanceOf(error, TypeError)
+    assert.include(String(error), "the source of `fanoutStream` must return an async iterable")
+    assert.include(String(error), advice)
+  })
+}
 
 it("A source that is no function is refused at the call, and one with a return value does not compile", () => {
   const locks = DlockPromise.make(Dlock.layerMemory)

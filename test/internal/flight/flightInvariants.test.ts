@@ -69,7 +69,7 @@ describe("the flight machine on random walks", () => {
 
   always("R90: A flight that has abandoned its job starts no other, and delivers only the cancellation", (walk) => {
     const actions = actionsOf(walk)
-    const at = actions.findIndex(({ _tag }) => _tag === "AbandonJob")
+    const at = actions.findIndex(({ _tag }) => _tag === "AbandonCancelledJob")
     for (const action of at < 0 ? [] : actions.slice(at)) {
       assert.notInclude(["StartJob", "Join", "Rejoin", "Finish", "DeliverEarly"], action._tag)
       if (action._tag === "Deliver") assert.isTrue(isCancelled(action.outcome.payload))

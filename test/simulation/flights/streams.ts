@@ -4,11 +4,14 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Predicate from "effect/Predicate"
 import * as Stream from "effect/Stream"
-import type * as Dlock from "../../../src/Dlock.js"
+import type { View } from "../../../src/internal/api/fanout/view.js"
 import type { World } from "../world.js"
 import type { Asker, Run } from "./judge.js"
 
 export type Said = { readonly run: string; readonly pad?: string }
+
+/** 4.22 has none, because it passes its viewer among the options of `fanout`. */
+export type Viewer = Parameters<View>[3]
 
 type Part = string | Said
 
@@ -42,23 +45,27 @@ const sourceOf = (world: World, ...[run, wait, said]: Parameters<Produce>): Stre
 export const listOf = (world: World): Produce => (...given) =>
   Effect.map(Stream.runCollect(sourceOf(world, ...given)), (parts) => [...parts])
 
-/** Views a stream to its end. `call` is the `fanout` under it, which puts what the judges need around the job. */
+/** Views a stream to its end. `call` is the entry under it, which puts what the judges need around the job. */
 export const view = (
   world: World,
   asker: Asker,
   options: object,
-  call: (produce: Produce, options: object) => Effect.Effect<unknown, unknown>
+  call: (produce: Produce, options: object, viewer?: Viewer) => Effect.Effect<unknown, unknown>
 ): Effect.Effect<unknown, unknown> => {
   const { views } = world.flights
   let source: Stream.Stream<Part> = Stream.empty
-  const fanout = (_id: string, drain: Effect.Effect<unknown, unknown>, options: object) =>
-    call((...given) =>
-      Effect.suspend(() => {
-        source = sourceOf(world, ...given)
-        return drain
-      }), options)
+  const enter = (_id: string, drain: Effect.Effect<unknown, unknown>, options: object, viewer?: Viewer) =>
+    call(
+      (...given) =>
+        Effect.suspend(() => {
+          source = sourceOf(world, ...given)
+          return drain
+        }),
+      options,
+      viewer
+    )
   // SAFETY: the source needs no services.
-  const fanoutStream = asker.process.library.makeFanoutStream(fanout as unknown as Dlock.Service["fanout"])
+  const fanoutStream = asker.process.library.makeFanoutStream(enter as unknown as View)
   const stream = fanoutStream(asker.id, Stream.suspend(() => source), options)
   const parts: Array<Part> = []
   const viewing = Stream.runForEach(stream, (part) =>

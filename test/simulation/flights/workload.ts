@@ -7,6 +7,7 @@ import * as Exit from "effect/Exit"
 import * as Option from "effect/Option"
 import * as Predicate from "effect/Predicate"
 import type * as Dlock from "../../../src/Dlock.js"
+import type { View } from "../../../src/internal/api/fanout/view.js"
 import type { Flight } from "../../../src/internal/flight/flight.js"
 import type { Flights } from "../../../src/internal/flight/flightEngine.js"
 import type { FlightStore } from "../../../src/internal/port/flightStore.js"
@@ -17,7 +18,7 @@ import type { Limits, Refresh } from "./limitJudge.js"
 import type { FlightProfile } from "./profile.js"
 import { keepOf, limitOf } from "./profile.js"
 import { push, pushId } from "./pushes.js"
-import type { Produce, Said } from "./streams.js"
+import type { Produce, Said, Viewer } from "./streams.js"
 import { listOf, saidOf, view } from "./streams.js"
 
 /** How late a caller can receive its result. Allows for late timers and the work queued behind them. */
@@ -33,7 +34,9 @@ export class FlightCaller {
     readonly world: World,
     readonly member: Member,
     readonly flights: Flights,
-    readonly service: Pick<Dlock.Service, "fanout" | "push" | "cancel"> & Pick<FlightStore, "forget">,
+    readonly service: Pick<Dlock.Service, "fanout" | "push" | "cancel"> & Pick<FlightStore, "forget"> & {
+      readonly view: View
+    },
     readonly profile: FlightProfile,
     readonly commandTimeoutMillis: number
   ) {}
@@ -101,10 +104,10 @@ export class FlightCaller {
     }
     const cachedMillis = (isFailure: boolean) => declines ? 0 : isFailure ? acceptsFailure ? keep : 0 : keep + stale
     const jobOf = this.job(asker, number, ttl, keep > 0, cachedMillis, () => ({ maxRunMillis, refresh }))
-    const fanout = (produce: Produce | undefined, options: object) => {
+    const fanout = (produce: Produce | undefined, options: object, viewer?: Viewer) => {
       const job = jobOf(produce)
       asker.job = job
-      return this.service.fanout(id, job, options)
+      return viewer ? this.service.view(id, job, options, viewer) : this.service.fanout(id, job, options)
     }
     const options = {
       ...{ ttl, stale, linger, onBackendError: runsAlone ? "run" : "fail" },

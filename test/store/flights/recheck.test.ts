@@ -2,6 +2,10 @@
 import { assert, describe, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import type { RecheckRequest } from "../../../src/internal/port/flightStore.js"
+import { Rechecks } from "../../../src/internal/redis/flights/rechecks.js"
+import type { Request } from "../../../src/internal/redis/sending/request.js"
+import type { ScriptServer } from "../../../src/internal/redis/sending/scriptServer.js"
+import type { Sender } from "../../../src/internal/redis/sending/sender.js"
 import { redis as redisServer } from "../../support/redisServer.js"
 import { redis } from "../backends.js"
 import { long } from "../clients.js"
@@ -46,6 +50,23 @@ describe("recheck", () => {
   it.live("R89: It has no answer for another run", () =>
     Effect.gen(function*() {
       assert.isUndefined(yield* recheck((yield* setup).a, { ...known, run: "B" }))
+    }))
+
+  it.live("R89: It has no answer if the server's clock has moved back to before the outcome", () =>
+    Effect.gen(function*() {
+      const runs = new Map<number, Parameters<RecheckRequest["onAnswer"]>[0]>()
+      for (const serverMillis of [999, 1_000]) {
+        const sender = {
+          admit: (request: Request) => void request.read([known.run], serverMillis)
+        } as unknown as Sender
+        const soon = { next: queueMicrotask, afterTurn: queueMicrotask }
+        const rechecks = new Rechecks({ sender, server: {} as ScriptServer, now: () => 0, soon })
+        rechecks.onRead(known, "key", { _tag: "Found", ...known, ageMillis: 50, keepMillis: long }, 1_050)
+        const { promise, resolve } = Promise.withResolvers<Parameters<RecheckRequest["onAnswer"]>[0]>()
+        rechecks.recheck({ id: "id", known, waitsForConnection: true, onAnswer: resolve })
+        runs.set(serverMillis, yield* Effect.promise(() => promise))
+      }
+      assert.deepStrictEqual([runs.get(999), runs.get(1_000)?._tag], [undefined, "Found"])
     }))
 
   const changes: Record<string, (client: Client) => Effect.Effect<unknown, unknown>> = {

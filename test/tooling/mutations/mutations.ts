@@ -50,7 +50,7 @@ export const mutations: ReadonlyArray<Mutation> = [
     name: "the callers of a leader get the result of a job that was cancelled first",
     rule: "R90",
     file: "src/internal/flight/flightMachine.ts",
-    find: "return deliver(followed(answer, -Infinity))",
+    find: "return deliver(followed(answer))",
     replace: "return deliver(outcome)"
   },
   ...inFile("flights/readCached.lua", [
@@ -479,7 +479,7 @@ export const mutations: ReadonlyArray<Mutation> = [
     name: "a viewer splices two runs",
     rule: "G121",
     file: "src/internal/api/fanout/viewer.ts",
-    find: "commonLength(this.given, latest) <",
+    find: "commonLength(given, latest) <",
     replace: "Infinity <"
   },
   {

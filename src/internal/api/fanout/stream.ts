@@ -1,44 +1,42 @@
-/** `fanoutStream`: a call of `fanout` whose result is the list of the parts, with a viewer of its preview. */
+/** `fanoutStream`: a shared job whose result is the list of the parts, with a viewer of its preview. */
 import * as Edition from "#edition"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
 import type { Service } from "../../../Dlock.js"
 import type { BackendError, FanoutError, InvalidKeyError } from "../../../DlockError.js"
 import type * as Fanout from "../../../Fanout.js"
 import { nextTurn } from "../../flight/pacedCopy.js"
+import { ofList } from "../../flight/parts.js"
 import { currentFiber } from "../../runtime/fibers.js"
 import { jobOf } from "../holds/sharedJob.js"
 import { Recorder } from "./recorder.js"
-import { Viewer, viewerOption } from "./viewer.js"
+import type { View } from "./view.js"
+import { Viewer } from "./viewer.js"
 
-/** Callers with the same schema share the decoding of an outcome. */
-const lists = new WeakMap<Edition.AnyCodec, Edition.AnyCodec>()
+const noStream = "effect-dlock: the source of `fanoutStream` must be a Stream. For an async iterable, use DlockPromise"
 
-/** `fanout` rejects a `success` that is no schema. */
-const ofList = (schema: Fanout.AnyOptions["schema"]): Fanout.AnyOptions["schema"] => {
-  const part = schema?.success
-  if (part === undefined || !Schema.isSchema(part)) return schema
-  return { ...schema, success: lists.getOrInsertComputed(part, () => Schema.Array(part)) }
-}
+const jobFor = <A, E, R>(source: Stream.Stream<A, E, R>, schemas: Fanout.AnyOptions["schema"]) =>
+  Effect.flatMap(currentFiber, (fiber) => {
+    const recorder = new Recorder<A>(jobOf(fiber), schemas)
+    const record = (part: A) => {
+      const added = recorder.add(part)
+      return recorder.needsTurn ? Effect.andThen(nextTurn, added) : added
+    }
+    return Effect.map(Stream.runForEachWhile(source, record), () => recorder.result())
+  })
 
-export const makeFanoutStream = (fanout: Service["fanout"]): Service["fanoutStream"] =>
+export const makeFanoutStream = (view: View): Service["fanoutStream"] =>
 <A, E, R>(
   id: string,
   source: Stream.Stream<A, E, R>,
   options?: Fanout.WithKeep<Fanout.AnyOptions, ReadonlyArray<A>, E>
 ) =>
   Edition.unwrapScoped(Effect.flatMap(currentFiber, (reader) => {
+    if (!Edition.isStream(source)) return Effect.die(new TypeError(noStream))
     const schema = ofList(options?.schema)
-    const job = Effect.flatMap(currentFiber, (fiber) => {
-      const { add, result } = new Recorder<A>(jobOf(fiber), schema)
-      return Effect.map(Stream.runForEachWhile(source, add), result)
-    })
     const viewer = new Viewer<A, E | BackendError | FanoutError | InvalidKeyError>(id, schema, reader)
-    // SAFETY: `keep` and `accept` get the decoded list, and not what the job returns.
-    const watched: object = { ...options, schema, [viewerOption]: viewer }
-    const call = fanout(id, job, watched)
+    const call = view(id, jobFor(source, options?.schema), { ...options, schema }, viewer)
 
     const changed = Edition.callback<void>((resume) => void (viewer.onChange = () => resume(Effect.yieldNow)))
     const take: NonNullable<ReturnType<typeof viewer.take>> = Effect.suspend(() =>
