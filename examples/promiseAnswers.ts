@@ -35,18 +35,24 @@ export const answerRoutes = (locks: DlockPromise.Instance, model: LanguageModel,
     }
   }
 
+  /** `cancel` does not wait for the source, so a quick reload must wait until that has saved its draft. */
+  const draftOf = async (id: string) => {
+    await locks.withLock(`draft:${id}`, () => {}, { wait: "5 seconds" }).catch(console.error)
+    return (await answers.get(id))?.draft ?? ""
+  }
+
   const watch = (id: string, disconnected: AbortSignal) =>
     locks.fanoutStream(`answer:${id}`, async function*({ signal }) {
-      // `cancel` does not wait for the source, so without this lock a quick reload would miss the draft.
-      const lock = await locks.acquire(`draft:${id}`, { wait: "15 seconds", signal })
+      const row = await answers.get(id)
+      if (row?.text !== undefined) return yield row.text
+      if (row?.isStopped) yield await draftOf(id)
+      if (row === undefined || row.isStopped) throw new Error("The answer is not wanted")
+      // Only `draftOf` needs this lock, so the answer neither waits for it nor fails with it.
+      const lock = await locks.acquire(`draft:${id}`, { wait: 0 }).catch(console.error)
       try {
-        const row = await answers.get(id)
-        if (row?.text !== undefined) return yield row.text
-        if (row?.isStopped) yield row.draft ?? ""
-        if (row === undefined || row.isStopped) throw new Error("The answer is not wanted")
         yield* generate(id, row.prompt, signal)
       } finally {
-        await lock.release().catch(console.error) // a lost lock must not fail a whole answer
+        void lock?.release().catch(console.error)
       }
     }, { keep: "1 hour", linger: "5 minutes", maxRun: "30 minutes", signal: disconnected })
 

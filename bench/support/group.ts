@@ -99,11 +99,16 @@ const close = async ({ admin, proxies, servers, workers }: Members) => {
   await Promise.all(servers.map((server) => server.stop()))
 }
 
-/** How long a round may take, beyond the schedule of steady work. */
+/** How long a round may take, beyond the schedule of its work. */
 const timeoutMillis = 15_000
 
+const scheduledMillisOf = (work: Work): number => {
+  if (work.kind === "stream") return work.parts * work.intervalMillis
+  return work.kind === "steady" ? work.ids.length * work.intervalMillis : 0
+}
+
 const untilDone = async (worker: Worker, work: Work): Promise<Done> => {
-  const scheduledMillis = work.kind === "steady" ? work.ids.length * work.intervalMillis : 0
+  const scheduledMillis = scheduledMillisOf(work)
   const requests = work.kind === "serve"
     ? sendRequests((await answer<{ readonly port: number }>(worker, "listening", timeoutMillis)).port, work)
     : undefined

@@ -30,6 +30,7 @@ import { waitFor } from "../../support/until.js"
 import { spawnWorker } from "../../support/workers.js"
 import { startBrowser } from "../../system/servers/chromium.js"
 import { textOf } from "../listings.js"
+import { spyOnErrors } from "./support.js"
 
 // The stand-in neither streams nor notices a disconnect.
 vi.mock("@effect/platform-node", async () => {
@@ -220,6 +221,15 @@ describe.for(Object.entries(apis))("With %s", ([, serve]) => {
     expect(runs).toHaveLength(1)
   })
 
+  it("A saved answer needs no lock, which a restarted Redis would not grant", async (context) => {
+    const { a, answers, insert } = await setUp(serve, context)
+    await using locks = DlockPromise.make({ url: redisUrl() })
+    const id = insert()
+    await answers.update(id, { text: "Saved" })
+    await using _ = await locks.acquire(`draft:${id}`)
+    expect(await a.open(id).end()).toEqual(["complete", "Saved"])
+  })
+
   it("An error in the middle of an answer is neither cached nor saved", async (context) => {
     const { b, first, id, onA, onB, rows, run } = await setUp(serve, context)
     first.fail()
@@ -376,7 +386,20 @@ describe("The routes for promises", () => {
     first.finish()
     expect(await onB.end()).toEqual(complete)
     expect(rows.get(id)?.text).toBe("One\n\ntwo")
-    expect(log).toHaveBeenCalledWith(expect.any(DlockPromise.LockLostError))
+    await vi.waitFor(() => expect(log).toHaveBeenCalledWith(expect.any(DlockPromise.LockLostError)))
+  })
+
+  it("answer although their lock is unavailable, as after a restart of Redis", async (context) => {
+    spyOnErrors()
+    const { a, insert, run } = await setUp(withPromises, context)
+    await using locks = DlockPromise.make({ url: redisUrl() })
+    const id = insert()
+    await using _ = await locks.acquire(`draft:${id}`)
+    const page = a.open(id)
+    const second = await run(1)
+    second.say("Unlocked")
+    second.finish()
+    expect(await page.end()).toEqual(["complete", "Unlocked"])
   })
 })
 
