@@ -95,8 +95,8 @@ export interface Options<Request> {
   /**
    * Cancels a shared request after this time, which includes the time for which its body is held back. Its callers then
    * act on `onBackendError`. `Infinity` means no limit. Defaults to the layer's `fanout.maxRun`, but ends at the
-   * latest 30 seconds after the caller that sent the request has given up. Each such timeout doubles those 30 seconds
-   * in all processes that were waiting, until a response arrives. A stream that its caller already has is not cut off.
+   * latest 30 seconds after the caller that sent the request has given up. So set it if a response can take longer
+   * than your callers wait. A stream that its caller already has is not cut off.
    *
    * @since 4.14.0
    */

@@ -35,7 +35,7 @@ export const wrapStore = (
       confirm: (items) => wrap(flights.confirm(items)),
       readCached: (request) => wrap(flights.readCached(request)),
       relay: (request) => wrap(flights.relay(request)),
-      forget: (id) => wrap(flights.forget(id)),
+      forget: (id, calledAt) => wrap(flights.forget(id, calledAt)),
       cancel: (id) => wrap(flights.cancel(id)),
       inspect: (id) => wrap(flights.inspect(id))
     }

@@ -14,10 +14,6 @@ import { listReadsMax } from "../timing/limits.js"
 import * as OperationOptions from "./options/operations.js"
 import { withErrorsNamed } from "./reporting/errorNames.js"
 
-/** An invalid id has no cached outcome, so it is a programming error. */
-export const forget = (stores: Stores, id: string): Effect.Effect<void, BackendError> =>
-  Effect.flatMap(Effect.orDie(Effect.fromResult(Key.validate(id))), (id) => stores.flights.forget(id))
-
 export const health = ({ scheduler, store }: Engine): Effect.Effect<Operations.Health, BackendError> =>
   Effect.map(store.servers, (servers) => ({
     isSubscribed: scheduler.subscribed,

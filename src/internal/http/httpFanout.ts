@@ -53,7 +53,7 @@ const defaults = { maxBodyBytes: 524_288, maxBodyTime: "5 seconds" } as const
 /**
  * Without `maxRun`, a request counts as hung once it has outlasted its own caller by this time. New callers would keep it
  * going otherwise. A shorter time would cancel long polls, and multiply the requests to an overloaded upstream.
- * It doubles after each such cancellation, or a slower response would never arrive.
+ * A time that grows would keep a URL dead long after an outage.
  */
 const orphanMillis = 30_000
 

@@ -90,24 +90,10 @@ for (const [name, side] of Object.entries(sides)) {
     })
 
   describe(name, () => {
-    it.effect("Each cancellation doubles the limit of its leader and its follower, until a response arrives", () =>
-      Effect.gen(function*() {
-        const request = yield* slowOrigin({})
-        const ends = yield* Effect.all([request(0, 30_000), request(1, 60_000), request(1, 61_000), request(0, 30_000)])
-        assert.deepStrictEqual(ends, ["30s", "1m", "served", "30s"])
-      }).pipe(TestEdition.silent))
-
-    it.effect("With `keep`, the second request for a response of 35 s is served", () =>
+    it.effect("A cancellation does not raise the limit of the next request", () =>
       Effect.gen(function*() {
         const request = yield* slowOrigin({ keep: "1 hour" })
-        assert.deepStrictEqual(yield* Effect.all([request(0, 35_000), request(1, 35_000)]), ["30s", "served"])
-      }).pipe(TestEdition.silent))
-
-    it.effect("A request that all callers have given up neither doubles the limit nor resets it", () =>
-      Effect.gen(function*() {
-        const request = yield* slowOrigin({})
-        yield* Effect.all([request(0, 30_000), request(0)])
-        assert.strictEqual(yield* request(0, 60_000), "1m")
+        assert.deepStrictEqual(yield* Effect.all([request(0, 30_000), request(1, 30_000)]), ["30s", "30s"])
       }).pipe(TestEdition.silent))
 
     for (const options of [{}, { keep: "1 minute" }] as const) {

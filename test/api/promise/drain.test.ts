@@ -1,9 +1,8 @@
 /** What `drainTimeout` does to the jobs that `close` still waits for. */
 import { assert, describe, it } from "@effect/vitest"
-import type { Dlock } from "../../../src/index.js"
-import { DlockPromise } from "../../../src/index.js"
+import { Dlock, DlockPromise } from "../../../src/index.js"
 import { ttl, World } from "../lifetime/search.js"
-import { manualJob, untilAborted } from "./support.js"
+import { manualJob, rejectionOf, untilAborted } from "./support.js"
 
 type Locks = DlockPromise.Instance
 type Job = (context: { readonly signal: AbortSignal }) => Promise<unknown>
@@ -138,6 +137,110 @@ describe("`drainTimeout`", () => {
     assert.isEmpty(closing)
   })
 
-  it("`make` rejects an invalid value", () =>
-    assert.throws(() => DlockPromise.make({ drainTimeout: Number.NaN }), TypeError, "`drainTimeout`"))
+  it.for([Number.NaN, -1, "-1 seconds"] as const)("`make` and a layer reject %s", async (drainTimeout) => {
+    assert.throws(() => DlockPromise.make({ drainTimeout }), TypeError, "`drainTimeout`")
+    await using locks = DlockPromise.make(Dlock.layerMemoryOptions({ drainTimeout }))
+    assert.match(String(await rejectionOf(locks.health())), /^TypeError.*`drainTimeout`/)
+  })
+})
+
+describe("`abortJob: false` on a shared job", () => {
+  const options = { keep, abortJob: false } as const
+
+  const beginPayments = async () => {
+    const begun = await begin()
+    const charges: Array<string> = []
+    const pay: Job = async ({ signal }) => {
+      charges.push("charge")
+      await begun.world.sleep(5_000)
+      signal.throwIfAborted()
+      return "paid"
+    }
+    const closeOld = async () => {
+      await begun.world.elapse(10)
+      const closing = begun.watch(begun.old.close().then(() => "closed"))
+      await begun.world.elapse(5_100)
+      assert.strictEqual(closing.end, "closed")
+    }
+    return { ...begun, charges, pay, closeOld }
+  }
+
+  it.for(["leads", "follows"])("R78: It spares a payment that the closing process %s", async (role) => {
+    const { charges, closeOld, next, old, pay, watch, world } = await beginPayments()
+    const calls = []
+    for (const locks of role === "leads" ? [old, next] : [next, old]) {
+      calls.push(watch(locks.fanout("id", pay, options)))
+      await world.elapse(10)
+    }
+    await closeOld()
+    assert.deepStrictEqual([calls, charges], [[{ end: "paid" }, { end: "paid" }], ["charge"]])
+  })
+
+  it("R78: It spares a lingering job whose caller has left, and the permit inside it", async () => {
+    const { charges, closeOld, next, old, pay, watch, world } = await beginPayments()
+    const request = new AbortController()
+    const job = () => old.semaphore("provider", { permits: 1 }).withPermits(1, pay)
+    watch(old.fanout("id", job, { ...options, linger: keep, signal: request.signal }))
+    await world.elapse(10)
+    request.abort()
+    await closeOld()
+    const later = watch(next.fanout("id", pay, options))
+    await world.elapse(10)
+    assert.deepStrictEqual([later.end, charges], ["paid", ["charge"]])
+  })
+
+  it("R78: It spares a stream", async () => {
+    const { closeOld, old, pay, watch } = await beginPayments()
+    const parts = old.fanoutStream("id", async function*(context) {
+      yield await pay(context)
+    }, options)
+    const viewer = watch(Array.fromAsync(parts))
+    await closeOld()
+    assert.deepStrictEqual(viewer.end, ["paid"])
+  })
+
+  it("G120: `cancel` still stops it", async () => {
+    const { next, old, watch, world } = await begin()
+    const job = manualJob()
+    const call = watch(old.fanout("id", job.run, options))
+    await world.elapse(10)
+    void next.cancel("id")
+    await world.elapse(10)
+    assert.deepStrictEqual([call.end, (await job.started).aborted], ["FanoutError", true])
+  })
+})
+
+describe("after `drainTimeout`", () => {
+  it("R78: A process takes over no job for `linger`, and leaves it to the others", async () => {
+    const { next, old, watch, world } = await begin()
+    const first = await world.instance("first", { drainTimeout: 2 * drainTimeout })
+    const runs: Array<string> = []
+    const ask = (locks: Locks, name: string, job: Job) =>
+      watch(locks.fanout("id", (context) => (runs.push(name), job(context)), { keep, linger: keep }))
+    // It keeps the old process open.
+    watch(old.withLock("mail", () => world.sleep(3 * drainTimeout)))
+    ask(first, "first", returnsEarly)
+    await world.elapse(10)
+    ask(old, "old", returnsEarly)
+    await world.elapse(10)
+    void first.close()
+    const closing = watch(old.close().then(() => "closed"))
+    await world.elapse(3 * drainTimeout)
+    const later = ask(next, "next", async () => "whole")
+    await world.elapse(10)
+    assert.deepStrictEqual([runs, later.end, closing.end], [["first", "next"], "whole", "closed"])
+  })
+
+  it("R78: A job that is still running can make a call that starts a shared job", async () => {
+    const { old, watch, world } = await begin()
+    let refund: unknown
+    watch(old.withLock("key", async () => {
+      await world.sleep(2 * drainTimeout)
+      refund = await old.fanout("refund", () => "refunded")
+    }))
+    await world.elapse(10)
+    void old.close()
+    await world.elapse(2 * drainTimeout + 50)
+    assert.strictEqual(refund, "refunded")
+  })
 })

@@ -251,7 +251,7 @@ const step = FastCheck.oneof(
     FastCheck.record({ flight: one.map(flightKeys), token, body: payload.map(toBytes) })
       .map((given) => () => ({ ...given, receivers: "T0 T1 T2 T3" }))
   ),
-  script(1, Lua.forget, one.map((n) => () => ({ flight: flightKeys(n) }))),
+  script(1, Lua.forget, one.map((n) => () => ({ flight: flightKeys(n), calledAt: 0 }))),
   {
     weight: 6,
     arbitrary: FastCheck.constantFrom(1, 49, 50, 1_000).map((millis) => ({ verb: "elapse" as const, millis }))

@@ -28,13 +28,17 @@ export class CallersTransaction {
       start(
         logWarning(`${inQuotes(id)} can be cached although its transaction was rolled back. Call \`forget\` for it`)
       )
-    const forget = () =>
+    const forget = () => {
+      const calledAt = flights.now()
+      let attempts = 0
+      const send = Effect.suspend(() => flights.store.forget(id, attempts++ === 0 ? undefined : calledAt))
       flights.retries.later({
         // A closing layer interrupts a request that Redis does not answer.
-        attempt: Effect.onInterrupt(flights.store.forget(id), () => Effect.sync(warn)),
-        until: flights.now() + terms.keepMillis + terms.staleMillis,
+        attempt: Effect.onInterrupt(send, () => Effect.sync(warn)),
+        until: calledAt + terms.keepMillis + terms.staleMillis,
         onGivenUp: warn
       })
+    }
     return new CallersTransaction(spansOfTransactions(caller), forget)
   }
 

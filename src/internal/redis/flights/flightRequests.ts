@@ -131,8 +131,11 @@ export class Join implements BatchRequest<Lua.JoinInput, JoinReply, JoinAnswer> 
   }
 }
 
-/** Two values of the script's `endedAt`: the job has ended as the command arrives, or too long ago to be cached. */
-const [atArrival, longAgo] = [0, 1]
+/** As the script's `endedAt`, this means that the job has ended as the command arrives. */
+const atArrival = 0
+
+/** The earliest time that a script does not take for "none". */
+export const longAgo = 1
 
 /** The local time from which the age of an outcome counts, if it is to be cached. */
 export const agesFrom = ({ endedAt, keepMillis }: FinishRequest): number | undefined =>

@@ -4,6 +4,8 @@
 --- - #keep: how long it is fresh. This is 0 for a failure.
 --- - #cache: `run keepMillis staleMillis readableUntil neededUntil`. An outcome that 4.1 or earlier has cached lacks
 ---   it, so it counts only for its run. The last two say how long the payload and entry would last without the cache.
+--- - #began: `run time`, the start of the run. 4.22 and earlier neither write nor delete it, so it counts only for
+---   its run.
 --- - #retry: no revalidation of a stale outcome begins before this time (R56, stale outcomes).
 
 --- A cached outcome that is fresh.
@@ -51,7 +53,7 @@ end
 -- Removes the outcome from the cache. The followers of its run can still read it (R39, outcome retention).
 function dropCache(flight)
   local _, _, readableUntil, neededUntil = parseCacheTerms(flight, call("HGET", flight.state, "#cache"))
-  call("HDEL", flight.state, "#kept", "#keep", "#cache", "#retry")
+  call("HDEL", flight.state, "#kept", "#keep", "#cache", "#began", "#retry")
   if not neededUntil then return end
   if readableUntil <= now then call("HDEL", flight.outcomes, flight.cached) end
   call("ZADD", flight.expiries, "XX", neededUntil, flight.cached)
