@@ -1,4 +1,4 @@
-/** The Express server of docs/web-servers.md, in two processes that call one payment service. */
+/** The Express and Fastify servers of docs/web-servers.md, in two processes that call one payment service. */
 import { assert, describe, it } from "@effect/vitest"
 import { Dlock } from "effect-dlock"
 import * as Context from "effect/Context"
@@ -16,11 +16,13 @@ import { untilFound, untilWaiting } from "../../support/processes.js"
 import { freePort } from "../../support/redisServer.js"
 import { until } from "../../support/until.js"
 import { spawnWorker } from "../../support/workers.js"
+import { textOf } from "../listings.js"
+import { writeProgram } from "./support.js"
 
 const url = redisUrl()
 const example = new URL("../../../examples/express.ts", import.meta.url)
 
-const setUp = Effect.gen(function*() {
+const setUp = Effect.fnUntraced(function*(program: URL) {
   /** The charges that the payment service has received. The test answers them. */
   const charges: Array<ServerResponse> = []
   const orders: Array<unknown> = []
@@ -36,7 +38,7 @@ const setUp = Effect.gen(function*() {
   const start = Effect.gen(function*() {
     const port = yield* Effect.promise(freePort)
     const worker = yield* Effect.acquireRelease(
-      Effect.sync(() => spawnWorker(example, { env: { ...env, PORT: `${port}` } })),
+      Effect.sync(() => spawnWorker(program, { env: { ...env, PORT: `${port}` } })),
       ({ kill }) => Effect.promise(() => kill())
     )
     const origin = `http://127.0.0.1:${port}`
@@ -59,7 +61,7 @@ const setUp = Effect.gen(function*() {
 describe("the Express recipe", () => {
   it.live("A page reload does not start a second charge while the first one runs, and a waiter leaves the queue", () =>
     Effect.gen(function*() {
-      const { a, b, charges, dlock, key, orders, untilCharges } = yield* setUp
+      const { a, b, charges, dlock, key, orders, untilCharges } = yield* setUp(example)
       const [firstTab, secondTab] = [new AbortController(), new AbortController()]
       void a.charge(firstTab.signal)
       yield* untilCharges(1)
@@ -84,7 +86,7 @@ describe("the Express recipe", () => {
 
   it.live("A lost lock aborts the charge, and the server keeps serving", () =>
     Effect.gen(function*() {
-      const { a, charges, dlock, key, untilCharges } = yield* setUp
+      const { a, charges, dlock, key, untilCharges } = yield* setUp(example)
       const lost = a.charge()
       yield* untilCharges(1)
       yield* dlock.forceRelease(key)
@@ -96,6 +98,36 @@ describe("the Express recipe", () => {
       assert.strictEqual(yield* Effect.promise(() => next), 200)
     }))
 })
+
+/** An ordinary job, whose end shows that `drainTimeout` has passed. */
+const witness = `
+locks.withLock(crypto.randomUUID(), ({ signal }) => {
+  process.send("held")
+  return new Promise((resolve) => signal.addEventListener("abort", resolve))
+}).catch(() => process.send("overdue"))`
+
+it.live.each(["express", "fastify"])(
+  "A charge of examples/%s.ts outlasts `drainTimeout`, and its retry waits for it",
+  (name) =>
+    Effect.gen(function*() {
+      // The shutdown disconnects its clients immediately, and hardly drains.
+      const hurried = textOf(`examples/${name}.ts`).replace("7_000", "0").replace(`"10 seconds"`, "50")
+      const { a, b, charges, dlock, key, untilCharges } = yield* setUp(writeProgram(hurried + witness))
+      yield* Effect.promise(() => a.worker.next((message) => message === "held"))
+      void a.charge()
+      yield* untilCharges(1)
+      const exited = a.worker.kill("SIGTERM")
+      yield* Effect.promise(() => a.worker.next((message) => message === "overdue"))
+      const retried = b.charge()
+      yield* Effect.race(untilWaiting(dlock, key, 1), untilCharges(2))
+      assert.deepStrictEqual(charges.map(({ destroyed }) => destroyed), [false])
+      charges[0]?.end("{}")
+      assert.deepStrictEqual(yield* Effect.promise(() => exited), { code: 0, signal: null })
+      yield* untilCharges(2)
+      charges[1]?.end("{}")
+      assert.strictEqual(yield* Effect.promise(() => retried), 200)
+    })
+)
 
 it.each(["express", "fastify"])(
   "A repeated SIGINT fails no request of examples/%s.ts, and ends the process",

@@ -1,5 +1,7 @@
 /** What the tests of the recipes share. */
 import { Cause, Effect, Exit } from "effect"
+import { randomUUID } from "node:crypto"
+import * as fs from "node:fs"
 import { onTestFinished, vi } from "vitest"
 
 /** The text of the call's failure, or "" if it succeeds. */
@@ -15,3 +17,14 @@ export const spyOnErrors = () => {
 
 /** Options of Node that keep a process alive as PM2 does, by listening on its IPC channel. */
 export const likePm2 = ["--import", "data:text/javascript,process.on('message', () => {})"]
+
+/** Saves an edited listing or example until the test ends, as a program that imports the sources. */
+export const writeProgram = (code: string): URL => {
+  // The compiler ignores a folder whose name starts with a dot.
+  const folder = new URL(`.blocks-${randomUUID()}/`, import.meta.url)
+  fs.mkdirSync(folder)
+  onTestFinished(() => fs.rmSync(folder, { recursive: true }))
+  const file = new URL("program.ts", folder)
+  fs.writeFileSync(file, code.replace(`"effect-dlock"`, `"../../../../src/index.js"`))
+  return file
+}

@@ -63,7 +63,7 @@ class Charges {
     return this.locking.locks.withLock(
       `customer:${id}`,
       ({ signal }) => post("charges", id, order, signal),
-      { wait: "5 seconds", signal: disconnected.signal }
+      { wait: "5 seconds", signal: disconnected.signal, abortJob: false }
     )
   }
 
