@@ -17,9 +17,11 @@ import { lead } from "../../../examples/promiseLeader.js"
 import { longTtl } from "../../support/longTtl.js"
 import { redisUrl } from "../../support/needs.js"
 import { startRedis } from "../../support/redisServer.js"
+import { spawnWorker } from "../../support/workers.js"
 import type { Job } from "../../system/clients/packages/bullmq.js"
 import { DelayedError, Queue, Worker } from "../../system/clients/packages/bullmq.js"
-import { spyOnErrors } from "./support.js"
+import { listingsOf } from "../listings.js"
+import { spyOnErrors, writeProgram } from "./support.js"
 
 const url = redisUrl()
 const connection = { url }
@@ -428,4 +430,40 @@ it("A worker that cancels its waiting calls closes while their key is still held
   stopping.abort()
   await closed
   assert.deepStrictEqual([run.mock.calls, await delayed()], [[], 3])
+})
+
+it("The shutdown in setup.md stops a worker's long job, which is requeued and finished by another worker", async () => {
+  const { add, delayed, name, untilCompleted } = makeQueue()
+  const listing = listingsOf("docs/setup.md").find((code) => code.includes("process.exit"))!
+    .replace("redis://localhost:6379", url)
+    .replace("15_000", "50")
+    .replace(/\/\/ Stop your .*/, "await worker.close()")
+  const leaving = spawnWorker(writeProgram(`${listing}
+import { setTimeout as sleep } from "node:timers/promises"
+import { DelayedError, Worker } from "../../../system/clients/packages/bullmq.js"
+
+const worker = new Worker("${name}", async (job, token) => {
+  try {
+    await locks.withLock("${name}", ({ signal }) => {
+      process.send("started")
+      return sleep(120_000, undefined, { signal })
+    }, workerOptions)
+  } catch (error) {
+    if (!workerOptions.signal.aborted) throw error
+    await job.moveToDelayed(Date.now() + 1000, token)
+    throw new DelayedError()
+  }
+}, { connection: { url: "${url}" } })`))
+  onTestFinished(async () => void await leaving.kill())
+  await add("import")
+  await leaving.next((message) => message === "started", 90_000)
+  assert.deepStrictEqual(await leaving.kill("SIGTERM"), { code: 0, signal: null })
+  assert.strictEqual(await delayed(), 1)
+
+  const locks = closing(DlockPromise.make({ url }))
+  assert.strictEqual((await locks.inspect(name)).used, 0)
+  const finish = vi.fn(async (_message: string) => {})
+  closing(new Worker<string>(name, (job) => locks.withLock(name, () => finish(job.data)), { connection }))
+  await untilCompleted(1)
+  assert.deepStrictEqual(finish.mock.calls, [["import"]])
 })
