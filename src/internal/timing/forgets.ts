@@ -26,7 +26,7 @@ const mayPass = (cause: Cause.Cause<BackendError>): boolean =>
   !Cause.hasDies(cause) && !Option.exists(Cause.findErrorOption(cause), isRefused)
 
 export class Forgets {
-  /** The local time of each id's latest call that the store has not confirmed. */
+  /** The local time of each id's latest call that the store has not confirmed, the oldest first. */
   private readonly pending = new Map<string, number>()
   private hasWarned = false
 
@@ -45,16 +45,28 @@ export class Forgets {
   repeat(id: string, calledAt: number): void {
     const { background, pending } = this
     const earlier = pending.get(id)
-    if (earlier !== undefined) return void pending.set(id, Math.max(earlier, calledAt))
-    if (pending.size >= idsMax) return this.warn(id, `${idsMax} others are waiting for Redis`)
     if (pending.size === 0) this.hasWarned = false
-    pending.set(id, calledAt)
-    background.retries.later({ attempt: this.attempt(id), until: Infinity })
+    pending.delete(id)
+    pending.set(id, Math.max(earlier ?? calledAt, calledAt))
+    if (earlier !== undefined) return
+    if (pending.size > idsMax) this.dropOldest()
+    const onClose = () => this.warn(id, "the library has closed")
+    // A closing layer interrupts a request that Redis does not answer.
+    const attempt = Effect.onInterrupt(this.attempt(id), () => Effect.sync(onClose))
+    background.retries.later({ attempt, until: Infinity, onGivenUp: onClose })
+  }
+
+  /** Its result is the most likely to have expired. */
+  private dropOldest(): void {
+    const [oldest = ""] = this.pending.keys()
+    this.pending.delete(oldest)
+    this.warn(oldest, `${idsMax} later ones are waiting for Redis`)
   }
 
   private attempt(id: string): Effect.Effect<void, BackendError> {
     return Effect.suspend(() => {
       const calledAt = this.pending.get(id)
+      if (calledAt === undefined) return Effect.void
       const sent = Effect.catchIf(
         this.store.forget(id, calledAt),
         isRefused,

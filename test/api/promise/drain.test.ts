@@ -231,6 +231,25 @@ describe("after `drainTimeout`", () => {
     assert.deepStrictEqual([runs, later.end, closing.end], [["first", "next"], "whole", "closed"])
   })
 
+  it("R56: A process skips a refresh, and the next reader elsewhere does it", async () => {
+    const { next, old, watch, world } = await begin()
+    const options = { keep: 20_000, stale: keep } as const
+    const refreshes: Array<string> = []
+    watch(next.fanout("id", () => "first", options))
+    await world.elapse(21_000)
+    watch(old.withLock("key", async () => {
+      await world.sleep(2 * drainTimeout)
+      await old.fanout("id", () => refreshes.push("old"), options)
+      await world.sleep(100)
+    }))
+    await world.elapse(10)
+    void old.close()
+    await world.elapse(2 * drainTimeout + 200)
+    watch(next.fanout("id", () => refreshes.push("next"), options))
+    await world.elapse(10)
+    assert.deepStrictEqual(refreshes, ["next"])
+  })
+
   it("R78: A job that is still running can make a call that starts a shared job", async () => {
     const { old, watch, world } = await begin()
     let refund: unknown

@@ -21,7 +21,7 @@ const setUp = Effect.gen(function*() {
       if (reason === undefined) return Effect.sync(() => void confirmed.push([id, calledAt]))
       return Effect.fail(new BackendError({ operation: "forget", reason, outcome: "Unknown", cause: "down" }))
     })
-  const background = { retries: yield* makeRetryQueue, fork: yield* logged(makeFork), now: () => redis.now }
+  const background = { fork: yield* logged(makeFork), retries: yield* makeRetryQueue, now: () => redis.now }
   const forgets = new Forgets({ forget }, background)
   const retryWith = (failure: typeof redis.failure) =>
     Effect.sync(() => redis.failure = failure).pipe(
@@ -60,11 +60,19 @@ it.effect("R92: A refused call is not repeated, and a refused repeat ends with a
     assert.include(lines[0], "is not repeated, because Redis has refused it: \"second\"")
   }).pipe(Effect.scoped))
 
-it.effect("R92: It keeps 10,000 ids, and warns once of the others", () =>
+it.effect("R92: It keeps the latest 10,000 ids, and warns once of the others", () =>
   Effect.gen(function*() {
     const { confirmed, forget, lines, retryWith } = yield* setUp
     for (let id = 0; id < 10_050; id++) yield* forget(`id ${id}`)
     yield* retryWith(undefined)
     assert.deepStrictEqual([confirmed.length, lines.length], [10_000, 1])
-    assert.include(lines[0], "because 10000 others are waiting for Redis: \"id 10000\"")
+    assert.include(lines[0], "because 10000 later ones are waiting for Redis: \"id 0\"")
+    assert.isTrue(confirmed.some(([id]) => id === "id 10049"))
   }).pipe(Effect.scoped))
+
+it.effect("R92: Closing warns of the repeats that it drops", () =>
+  Effect.gen(function*() {
+    const { lines } = yield* Effect.scoped(Effect.tap(setUp, ({ forget }) => Effect.all([forget("a"), forget("b")])))
+    assert.lengthOf(lines, 1)
+    assert.include(lines[0], "is not repeated, because the library has closed")
+  }))
