@@ -93,6 +93,16 @@ it.effect("R36: A leave that was sent while the server's clock was unknown is re
     assert.deepStrictEqual(sent.slice(1).map(({ args }) => args), [["A", 6_001, 0]])
   }))
 
+it.effect("R3, R92: A `forget` that was refused for being late is sent once more, and then fails", () =>
+  Effect.gen(function*() {
+    const { names, reply, store } = playStore()
+    const forgotten = yield* Effect.forkChild(Effect.flip(store.flights.forget("id")))
+    yield* reply(0, "Late")
+    yield* reply(1, "Late")
+    assert.strictEqual((yield* Fiber.join(forgotten)).reason, "Timeout")
+    assert.deepStrictEqual(names(), ["dropKept", "dropKept"])
+  }))
+
 it.effect("R90: A `cancel` that was refused for being late is sent once more, with the same time limit", () =>
   Effect.gen(function*() {
     const { reply, sent, store } = playStore()

@@ -251,7 +251,16 @@ const step = FastCheck.oneof(
     FastCheck.record({ flight: one.map(flightKeys), token, body: payload.map(toBytes) })
       .map((given) => () => ({ ...given, receivers: "T0 T1 T2 T3" }))
   ),
-  script(1, Lua.forget, one.map((n) => () => ({ flight: flightKeys(n), calledAt: 0 }))),
+  script(
+    3,
+    Lua.forget,
+    FastCheck.record({ flight: one.map(flightKeys), ahead, age: FastCheck.constantFrom(undefined, 0, 50, 60_000) })
+      .map(({ age, ahead, flight }) => (now: number) =>
+        age === undefined
+          ? { flight, calledAt: 0, notAfter: now + ahead }
+          : { flight, calledAt: now - age, notAfter: 0 }
+      )
+  ),
   {
     weight: 6,
     arbitrary: FastCheck.constantFrom(1, 49, 50, 1_000).map((millis) => ({ verb: "elapse" as const, millis }))

@@ -47,6 +47,22 @@ describe.concurrent("forget", () => {
       }))
   }
 
+  test("R92: The copy of a failed `forget` that the driver sends after an outage spares a later run", () =>
+    Effect.gen(function*() {
+      const { far, near, proxy } = yield* setup
+      proxy.refuse()
+      // The process has not noticed this yet, so it writes the command.
+      proxy.killAll()
+      yield* Effect.flip(far.forget("id"))
+      // R92 forgets the runs within a margin after the call.
+      yield* Effect.sleep(500)
+      yield* near.fanout("id", Effect.succeed("charged"), { keep })
+      proxy.accept()
+      // The copy goes first on the new connection.
+      yield* Effect.eventually(far.inspect("id", "flight"))
+      assert.strictEqual(yield* near.fanout("id", Effect.succeed("charged again"), { keep }), "charged")
+    }))
+
   test("G92: A `push` that leads again after an outage does not share its result from before `forget`", () =>
     Effect.gen(function*() {
       const { far, near, proxy } = yield* setup

@@ -17,8 +17,11 @@ end
 --- changed (R55, read your writes).
 ---@param flight FlightKeys
 ---@param calledAt integer for a repeat, by the server's clock: it spares the runs that have begun later. Otherwise 0
+---@param notAfter integer from then on, its call has failed, and newer runs may have begun (R3, late requests). Or 0
+---@return Accepted | Late
 ---@label dropKept
-return function(flight, calledAt)
+return function(flight, calledAt, notAfter)
+  if notAfter > 0 and now >= notAfter then return "Late" end
   openFlight(flight, "")
   -- R8 (failure isolation): the script reads each key before the first write. After a delete, a full Redis accepts
   -- writes.
@@ -35,4 +38,5 @@ return function(flight, calledAt)
     call("HSET", flight.state, "#unkept", flight.leader, "#unkeptAt", nowDigits)
   end
   if flight.cached then closeFlight(flight) end
+  return "Accepted"
 end
