@@ -6,12 +6,15 @@ import { Dlock, Fencing } from "effect-dlock"
 import * as Context from "effect/Context"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
+import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
+import * as Scope from "effect/Scope"
 import { Redis } from "ioredis"
 import { randomUUID } from "node:crypto"
 import { down, failFor, local, NotFound } from "../api/fanout/localErrors.suite.js"
 import { makeJob } from "../api/fanout/sharing.suite.js"
+import { proxyTo } from "../support/faults.js"
 import { redisUrl, sharedRedis } from "../support/needs.js"
 import { newKey, untilFollowers } from "../support/processes.js"
 import { untilRechecked } from "../support/rechecks.js"
@@ -147,6 +150,57 @@ describe("`forget` next to processes of the previous release", () => {
       assert.deepStrictEqual([yield* Fiber.join(leader), yield* Fiber.join(follower)], [-1, -1])
       assert.deepStrictEqual([yield* cached(then), yield* cached(now)], [3, 3])
     }).pipe(Effect.scoped))
+})
+
+describe.concurrent("a repeated `forget` next to processes of the previous release", () => {
+  const read = (dlock: Pick<Dlock.Service, "fanout">, id: string, result: string) =>
+    dlock.fanout(id, Effect.succeed(result), { keep: "1 hour" })
+
+  /** Replaces a cached result, by rejecting it. */
+  const replace = (dlock: Pick<Dlock.Service, "fanout">, id: string, result: string) =>
+    dlock.fanout(id, Effect.succeed(result), { keep: "1 hour", accept: () => false })
+
+  it.live("R92: The previous release serves, replaces and forgets a result that has the start of its run", () =>
+    Effect.gen(function*() {
+      const { client, now, prefix, then } = yield* both()
+      for (const id of ["replaced", "forgotten"]) {
+        yield* read(now, id, "old")
+        yield* until(() => client.hget(`${prefix}:flight:{${id}}:state`, "#began"))
+        assert.strictEqual(yield* read(then, id, "other"), "old")
+        if (id === "forgotten") yield* then.forget(id)
+        assert.strictEqual(yield* (id === "forgotten" ? read : replace)(then, id, "new"), "new")
+        assert.strictEqual(yield* read(now, id, "other"), "new")
+      }
+    }))
+
+  it.live("G92, R92: It deletes their results from before the call, and spares later ones despite a leftover start", () =>
+    Effect.gen(function*() {
+      const server = yield* redis
+      const proxy = yield* proxyTo(server)
+      const { client, now, prefix, then } = yield* both(server.url)
+      const layer = Dlock.layerRedis({ ...sharedRedis(), url: proxy.url, prefix, commandTimeout: 1_000 })
+      const scope = yield* Scope.fork(yield* Effect.scope, "sequential")
+      const writer = Context.get(yield* Layer.buildWithScope(layer, scope), Dlock.Dlock)
+      const fields = (id: string) => client.hmget(`${prefix}:flight:{${id}}:state`, "#kept", "#began")
+      yield* read(then, "old", "old")
+      yield* read(writer, "leftover", "old")
+      yield* until(() => fields("leftover"), ([, began]) => began !== null)
+      proxy.refuse()
+      proxy.killAll()
+      const ids = ["later", "leftover", "old"]
+      yield* Effect.forEach(ids, (id) => Effect.flip(writer.forget(id)), { concurrency: "unbounded" })
+      // R92 forgets the runs within a margin after the call.
+      yield* Effect.sleep(500)
+      yield* read(then, "later", "charged")
+      yield* replace(then, "leftover", "charged")
+      yield* until(() => fields("leftover"), ([kept, began]) => began?.startsWith(`${kept} `) === false)
+      assert.strictEqual(yield* read(now, "old", "new"), "old")
+      proxy.accept()
+      yield* until(() => fields("old"), ([kept]) => kept === null)
+      // Closing awaits the repeats that are left.
+      yield* Scope.close(scope, Exit.void)
+      assert.deepStrictEqual(yield* Effect.forEach(ids, (id) => read(then, id, "new")), ["charged", "charged", "new"])
+    }))
 })
 
 describe("`cancel` next to processes of the previous release", () => {

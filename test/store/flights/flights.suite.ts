@@ -185,6 +185,52 @@ export const suite = (name: string, make: Backend["make"], { elapse, theorem }: 
         })
     )
 
+    theorem(
+      "R92: A repeated `forget` deletes a result whose run began before the call, even if it ended later",
+      () =>
+        Effect.gen(function*() {
+          const { a, b, id } = yield* world(make)
+          yield* a.join("A")
+          const calledAt = yield* localMillis
+          yield* elapse(short)
+          yield* a.finish("A", "old", { keep: long })
+          assert.deepInclude(yield* b.readCached(), { _tag: "Found", payload: "old" })
+          yield* b.store.forget(id, calledAt)
+          gone(yield* b.readCached())
+        })
+    )
+
+    theorem("R92: A repeated `forget` marks only a run that began before the call", () =>
+      Effect.gen(function*() {
+        const { a, b, id } = yield* world(make)
+        yield* a.join("A")
+        const calledAt = yield* localMillis
+        yield* b.store.forget(id, calledAt)
+        assert.strictEqual((yield* a.answerToFinish("A", "old", { keep: long }))._tag, "Forgotten")
+        yield* a.join("A2")
+        yield* b.store.forget(id, calledAt - long)
+        assert.strictEqual((yield* a.answerToFinish("A2", "new", { keep: long }))._tag, "Accepted")
+        yield* b.store.forget(id, calledAt - long)
+        assert.deepInclude(yield* b.readCached(), { _tag: "Found", payload: "new" })
+      }))
+
+    theorem(
+      "R92: A repeated `forget` deletes the old result, and spares the later run that replaces it",
+      () =>
+        Effect.gen(function*() {
+          const { a, b, id } = yield* world(make)
+          yield* a.join("A")
+          yield* a.finish("A", "old", { keep: long })
+          const calledAt = yield* localMillis
+          yield* elapse(pastShort)
+          leads(yield* a.join("A2"))
+          yield* b.store.forget(id, calledAt)
+          gone(yield* b.readCached())
+          yield* a.finish("A2", "new", { keep: long })
+          assert.deepInclude(yield* b.readCached(), { _tag: "Found", payload: "new" })
+        })
+    )
+
     theorem("R33: A copy of `finish` gets the same answer and stores nothing", () =>
       Effect.gen(function*() {
         const { a, b, c } = yield* world(make)

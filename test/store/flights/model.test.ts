@@ -22,6 +22,8 @@ const age = FastCheck.constantFrom(undefined, 0, 90_000, 90_000, 240_000)
 const rejects = FastCheck.boolean()
 const returnsRevalidation = FastCheck.boolean()
 const failure = FastCheck.constantFrom(false, false, true)
+/** For a repeated `forget`, when it was called, counted from now: before or after every run of the walk. */
+const calledIn = FastCheck.constantFrom(undefined, -60_000, 60_000)
 const ttl = FastCheck.constantFrom(30_000, 60_000, 90_000)
 const client = FastCheck.nat(clients - 1)
 
@@ -49,7 +51,7 @@ const step = FastCheck.oneof(
   { weight: 6, arbitrary: FastCheck.record({ verb: verb("confirm"), client, token }) },
   { weight: 9, arbitrary: FastCheck.record({ verb: verb("readCached"), client, token, stale, failure }) },
   { weight: 6, arbitrary: FastCheck.record({ verb: verb("relay"), client, token, payload }) },
-  { weight: 3, arbitrary: FastCheck.record({ verb: verb("forget"), client, token }) },
+  { weight: 5, arbitrary: FastCheck.record({ verb: verb("forget"), client, token, calledIn }) },
   { weight: 2, arbitrary: FastCheck.record({ verb: verb("cancel"), client, token: FastCheck.constantFrom("X", "Y") }) }
 )
 type Step = typeof step extends FastCheck.Arbitrary<infer A> ? A : never
@@ -114,7 +116,10 @@ const run = (client: Client, id: string, step: Step): Effect.Effect<unknown, unk
     case "relay":
       return client.store.relay({ ...part, receivers: tokens, body: step.payload })
     case "forget":
-      return client.store.forget(id)
+      return Effect.flatMap(localMillis, (now) => {
+        const calledAt = step.calledIn === undefined ? undefined : now + step.calledIn
+        return Effect.andThen(client.store.forget(id, calledAt), read())
+      })
     case "cancel":
       return client.cancel(step.token, { id })
   }
@@ -180,7 +185,7 @@ describe("flights in memory and on Redis", () => {
         ...["Outcome", "Gone"].map((tag) => `fetch ${tag}`),
         ...["Accepted", "Forgotten", "Superseded", "Outcome"].map((tag) => `finish ${tag}`),
         ...["Found", "Gone"].map((tag) => `readCached ${tag}`),
-        ...["run Found", "run Stale", "leave Stale", "confirm Outcome"],
+        ...["run Found", "run Stale", "leave Stale", "confirm Outcome", "forget Found", "forget Gone"],
         ...["Outcome", "Stored", "Moved", "Relayed"]
       ]
       for (const what of usual) assert.isAbove(seen.get(what) ?? 0, 0, what)

@@ -210,6 +210,19 @@ describe("a flight", () => {
       assert.isBelow(await admin.pttl("dlock:flight:{id}:state"), 10_000)
     }))
 
+  it("R92: A `forget` that succeeds costs one command, and is not repeated", () =>
+    withServices(1, async (_admin, url, [service]) => {
+      await service!.runPromise(Dlock.forget("first use"))
+      await service!.runPromise(Dlock.fanout("id", Effect.succeed("old"), { keep: "1 hour" }))
+      const { asked } = await watchAsked(url, async () => {
+        await service!.runPromise(Dlock.forget("id"))
+        // Closing would send a pending repeat.
+        await service!.dispose()
+      })
+      const { quit: _quit, ...commands } = others(asked)
+      assert.deepStrictEqual(commands, { evalsha: 1 })
+    }))
+
   it("A flight starts three fibers: to join, to run its job, and to finish", () =>
     withServices(1, async (_admin, _url, [service]) => {
       const nextFiberId = () => Edition.idOf(Effect.runFork(Effect.yieldNow))
