@@ -57,7 +57,7 @@ export type Asked =
   | { readonly verb: "fetch" | "cancel" | "relay"; readonly part: Part }
   | { readonly verb: "confirm"; readonly items: ReadonlyArray<Part> }
   | { readonly verb: "readCached" | "inspectFlight"; readonly id: string }
-  | { readonly verb: "forget"; readonly id: string }
+  | { readonly verb: "forget"; readonly id: string; readonly isRepeat: boolean }
 
 export const parseKey = (redisKey: string): RedisKey => {
   const [, kind, encoded, part] = /^[^:]*:(\w+):(.*):(\w+)$/s.exec(redisKey)!
@@ -231,7 +231,7 @@ const parsers = {
   fetchCached: ([key]) => ({ verb: "readCached", id: parseKey(key!).key }),
   lookFlight: ([key]) => ({ verb: "inspectFlight", id: parseKey(key!).key }),
   relay: (keys, args) => ({ verb: "relay", part: partOf(keys, args) }),
-  dropKept: ([key]) => ({ verb: "forget", id: parseKey(key!).key })
+  dropKept: ([key], [calledAt]) => ({ verb: "forget", id: parseKey(key!).key, isRepeat: Number(calledAt) > 0 })
 } satisfies Record<string, Parser>
 
 interface Known {

@@ -53,7 +53,10 @@ export interface FlightView {
   /** The end of the liveness of each follower. */
   readonly followers: ReadonlyMap<string, number>
   readonly hasEntry: (token: string) => boolean
-  readonly hasCache: boolean
+  /** The token whose outcome is cached. */
+  readonly cached: string | undefined
+  /** Whether a `forget` has marked the leader's run. */
+  readonly isForgotten: boolean
   /** The number of stored payloads. */
   readonly payloads: number
   readonly hasOutcomeFor: (follower: string) => boolean
@@ -272,7 +275,8 @@ export class Backend {
         ? followers.scores
         : new Map(),
       hasEntry: (token) => fields.has(token),
-      hasCache: fields.has("#kept"),
+      cached: fields.get("#kept"),
+      isForgotten: token !== undefined && fields.get("#unkept") === token,
       payloads: payloads.size,
       hasOutcomeFor: (follower) => payloads.has(/^o \d+ \d+ (.*)$/.exec(fields.get(follower) ?? "")?.[1] ?? ""),
       done: { has: (token) => fields.get(token)?.startsWith("d ") === true }

@@ -44,6 +44,8 @@ interface Token {
   isCancelled: boolean
   run: Run | undefined
   followed: boolean
+  /** When its join was sent, by the world's clock. It cannot have led before. */
+  readonly joinedAt: number
   ledAt: number
   /** The number of followers in the last answer. */
   followers: number
@@ -230,6 +232,7 @@ export class FlightJudge {
       tainted: this.world.isAstray(process),
       run: undefined,
       followed: false,
+      joinedAt: this.world.now,
       ledAt: Infinity,
       followers: 0,
       askedAt: -Infinity,
@@ -368,7 +371,7 @@ export class FlightJudge {
       const run = this.tokens.get(token)?.run
       if (run && isPayloadOf(run, payload)) {
         run.acceptedAt = this.world.now
-        this.cache.onStored(run, flight?.hasCache === true)
+        this.cache.onStored(run, flight?.cached !== undefined)
       }
       for (const follower of followers) this.tokens.get(follower)?.outcomes.add(payload)
       this.retention.onServed(backend.server, request, living)
@@ -610,6 +613,7 @@ export class FlightJudge {
     const { now } = this.world
     this.noteAbandoned()
     this.limits.afterStep()
+    this.forgets.afterStep()
     for (const { flights, process } of this.world.members) {
       if (process.state !== "running" || flights === undefined) continue
       for (const flight of flights.live) {
@@ -689,6 +693,7 @@ export class FlightJudge {
 
   /** Checks that every caller settles in time. Valid only while there are no faults. */
   checkIdle(healedAt: number): void {
+    this.forgets.checkIdle(healedAt)
     const { now, server: { backMillis } } = this.world
     const millisMax = settleMillisMax(this.world, this.leaseMillisMax) + backMillis
     for (const { arrivedAt, id, process } of this.askers) {

@@ -10,7 +10,6 @@ import type * as Dlock from "../../../src/Dlock.js"
 import type { View } from "../../../src/internal/api/fanout/view.js"
 import type { Flight } from "../../../src/internal/flight/flight.js"
 import type { Flights } from "../../../src/internal/flight/flightEngine.js"
-import type { FlightStore } from "../../../src/internal/port/flightStore.js"
 import type { Member, World } from "../world.js"
 import { withBlock } from "./blocks.js"
 import type { Asker, Run } from "./judge.js"
@@ -34,9 +33,7 @@ export class FlightCaller {
     readonly world: World,
     readonly member: Member,
     readonly flights: Flights,
-    readonly service: Pick<Dlock.Service, "fanout" | "push" | "cancel"> & Pick<FlightStore, "forget"> & {
-      readonly view: View
-    },
+    readonly service: Pick<Dlock.Service, "fanout" | "push" | "forget" | "cancel"> & { readonly view: View },
     readonly profile: FlightProfile,
     readonly commandTimeoutMillis: number
   ) {}
@@ -172,11 +169,10 @@ export class FlightCaller {
 
   private forget(id: string): Effect.Effect<void> {
     const { member: { process }, service: { forget }, world } = this
-    const calledAt = world.now
-    world.log(process.name, () => `forgets ${id}`)
+    const call = world.flights.forgets.onCalled(process, id)
     return Effect.match(forget(id), {
-      onFailure: () => world.count("forgets that failed"),
-      onSuccess: () => world.flights.forgets.onReturned(process, id, calledAt)
+      onFailure: (error) => world.flights.forgets.onFailed(call, error),
+      onSuccess: () => world.flights.forgets.onReturned(call)
     })
   }
 
