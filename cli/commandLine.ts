@@ -27,6 +27,7 @@ import { cron } from "./cron/command.js"
 import { forget } from "./forget/command.js"
 import { inspect } from "./inspect/command.js"
 import { ls } from "./ls/command.js"
+import { pause, resume } from "./pause/command.js"
 import { release } from "./release/command.js"
 import { run } from "./run/command.js"
 import { forwardsSignals } from "./run/forwarding.js"
@@ -38,7 +39,7 @@ import { top } from "./top/command.js"
 
 const root = dlock.pipe(
   Command.withDescription("Run commands under distributed locks, and inspect and release those locks."),
-  Command.withSubcommands([run, ls, cron, inspect, release, cancel, forget, top, board])
+  Command.withSubcommands([run, ls, cron, pause, resume, inspect, release, cancel, forget, top, board])
 )
 
 /** Arguments after `--` belong to the command that `dlock run` starts. */

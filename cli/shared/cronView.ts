@@ -23,7 +23,9 @@ export const resultOf = ({ record, status: { retryAt } }: Listed): string => {
   return stateWords[record.state] + (retryAt === null ? "" : `, retry at ${retryAt.toISOString()}`)
 }
 
-export const nextTickOf = ({ isDue, nextTick }: CronStatus): string =>
-  isDue ? `due since ${nextTick.toISOString()} *` : nextTick.toISOString()
+export const nextTickOf = ({ isDue, nextTick, pausedUntil }: CronStatus): string => {
+  if (pausedUntil !== undefined) return `paused until ${pausedUntil.toISOString()}`
+  return isDue ? `due since ${nextTick.toISOString()} *` : nextTick.toISOString()
+}
 
 export const dueFootnote = "* The job was removed or rescheduled, is still running, or has no live process."

@@ -43,6 +43,7 @@ const names: ReadonlyArray<readonly [api: string, cli: string]> = [
   ["flag --replicas", "--replicas or DLOCK_REPLICAS"],
   ["at least `ttl`", "at least --ttl"],
   ["`wait`", "--wait"],
+  ["option `duration`", "--for"],
   [", or set `tls.servername`", ""],
   [" or `tls.ca`", ""],
   [

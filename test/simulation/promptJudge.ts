@@ -2,6 +2,7 @@
  * Checks timing by each process's clock. Every holder, waiter, leader and follower must refresh in time (R43). A lease
  * must end by its own deadline, whether or not the server answers. Part of the judge.
  */
+import type { Flight } from "../../src/internal/flight/flight.js"
 import type { Flights } from "../../src/internal/flight/flightEngine.js"
 import type { HeldLease } from "../../src/internal/lease/leaseMachine.js"
 import { livenessMillis } from "../../src/internal/lease/leaseMachine.js"
@@ -23,6 +24,8 @@ const lookEveryMillis = 20
 export interface Sent {
   readonly at: number
   answeredAt: number
+  /** Whether the answer says that the flight has ended. */
+  showsEnd?: boolean
 }
 
 export class PromptJudge {
@@ -93,9 +96,16 @@ export class PromptJudge {
       const lease = state._tag === "Leading" || state._tag === "Stopping" ? state.lease : undefined
       if (lease) this.checkOver(`${lease.token} of ${process.name}`, process.now(), lease.deadline.at)
       const part = lease ?? (state._tag === "Following" ? state : undefined)
-      if (part === undefined) continue
+      if (part === undefined || this.awaitsLastPages(process, flight, part.token)) continue
       this.checkAsked(process, [part.token], ttlMillis, part.failure !== undefined, commandTimeoutMillis)
     }
+  }
+
+  /** R91: a follower with viewers that has learned of the end waits for up to a second, and needs no further refresh. */
+  private awaitsLastPages(process: Process, { preview, state }: Flight, token: string): boolean {
+    const sent = this.sent.get(token)
+    if (state._tag !== "Following" || preview === undefined || !sent?.showsEnd) return false
+    return process.now() - process.pausedMillis <= sent.answeredAt + 1_000 + slackMillis
   }
 
   private checkOver(name: string, now: number, endsAt: number): void {

@@ -1,7 +1,6 @@
 /** Inspects locks and flights, and releases them for other processes. */
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
-import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
 import type { BackendError, InvalidKeyError } from "../../DlockError.js"
 import type * as Operations from "../../Operations.js"
@@ -9,7 +8,7 @@ import type { Engine } from "../lease/leaseEngine.js"
 import type { FlightInspection } from "../port/flightStore.js"
 import * as Key from "../port/key.js"
 import type { Inspection, Target } from "../port/store.js"
-import type { CronName, Name, Stores } from "../port/stores.js"
+import type { CronName, Name, Page, Stores } from "../port/stores.js"
 import { listReadsMax } from "../timing/limits.js"
 import * as OperationOptions from "./options/operations.js"
 import { withErrorsNamed } from "./reporting/errorNames.js"
@@ -111,15 +110,21 @@ export const list = (stores: Stores, options: Operations.ListOptions): Stream.St
     const isWanted = (name: Name | CronName): name is Name =>
       name.kind !== "cron" && name.key.startsWith(startsWith) && kinds.includes(name.kind) &&
       !listed.has(Key.nameOf(name))
-    return Stream.paginate("", (from) =>
-      Effect.flatMap(stores.names(from), ({ names, next }) => {
-        const looks = Effect.forEach(names.filter(isWanted), (one) => look(stores, one), { concurrency: listReadsMax })
-        return Effect.map(looks, (all) => {
-          const inUse = all.filter(isInUse)
-          for (const one of inUse) listed.add(Key.nameOf(one))
-          return [inUse, Option.fromNullishOr(next)] as const
-        })
-      }).pipe(withErrorsNamed("list")))
+    const inUseAmong = ({ names }: Page) => {
+      const looks = Effect.forEach(names.filter(isWanted), (one) => look(stores, one), { concurrency: listReadsMax })
+      return Effect.map(looks, (all) => {
+        const inUse = all.filter(isInUse)
+        for (const one of inUse) listed.add(Key.nameOf(one))
+        return inUse
+      })
+    }
+    const pageAfter = ({ next }: Page) => next === undefined ? Effect.succeedNone : Effect.asSome(stores.names(next))
+    const beforeFirst: Page = { names: [], next: "" }
+    // The scan goes on during the inspections, which halves the round trips in a row.
+    return Stream.paginate(
+      beforeFirst,
+      (page) => withErrorsNamed("list")(Effect.all([inUseAmong(page), pageAfter(page)], { concurrency: 2 }))
+    )
   })
 
 const isInUse = (seen: Seen): boolean => {

@@ -8,6 +8,7 @@ import { quoted } from "../diagnostics/log.js"
 import * as Key from "../port/key.js"
 import type { Page, Stores } from "../port/stores.js"
 import type { Crons } from "./access.js"
+import { pause, resume } from "./pause.js"
 import type { Rerun } from "./rerun.js"
 import type { SchedulerOptions } from "./scheduler.js"
 import { startSchedule } from "./scheduler.js"
@@ -30,6 +31,8 @@ export const makeCrons = (env: Env, store: Stores, options: SchedulerOptions): C
         .pipe(
           publicOperation("rerun", key)
         ),
+    pause: (key, duration) => pause(store, key, duration).pipe(publicOperation("pause", key)),
+    resume: (key) => resume(store, key).pipe(publicOperation("resume", key)),
     inspect: (key) => store.advance(key).pipe(publicOperation("inspect", key)),
     keys: Effect.gen(function*() {
       const keys = new Set<string>()

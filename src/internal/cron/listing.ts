@@ -5,12 +5,14 @@ import type { BackendError } from "../../DlockError.js"
 import type { CronStatus } from "../../Singleton.js"
 import { messageOf } from "../diagnostics/foreignErrors.js"
 import { logWarning, quoted } from "../diagnostics/log.js"
-import type { CronRecord } from "../port/cronRecord.js"
+import type { CronAnswer, CronRecord } from "../port/cronRecord.js"
+import { pausedUntilOf } from "../port/cronRecord.js"
 import { listReadsMax } from "../timing/limits.js"
 import { cronsOf } from "./access.js"
 
-/** `now` is by the store's clock. */
-export const statusOf = (key: string, record: CronRecord, now: number): CronStatus => {
+export const statusOf = (key: string, record: CronRecord, answer: CronAnswer): CronStatus => {
+  const { now } = answer
+  const pausedUntil = pausedUntilOf(answer)
   const { attempt, fence, holder, next, retry, schedule, state, tick } = record
   const words = schedule.split(" ")
   return {
@@ -22,7 +24,8 @@ export const statusOf = (key: string, record: CronRecord, now: number): CronStat
     attempt,
     retryAt: retry !== undefined && now <= retry.until ? new Date(retry.at) : null,
     nextTick: new Date(next),
-    isDue: next <= now,
+    isDue: next <= now && pausedUntil === undefined,
+    ...pausedUntil !== undefined && { pausedUntil: new Date(pausedUntil) },
     // With the fence 0, no attempt has called the job.
     holder: fence !== 0 && holder ? holder : null
   }
@@ -47,7 +50,7 @@ export const listRecords = (
     const crons = yield* cronsOf(dlock)
     const read = (key: string): Effect.Effect<ReadonlyArray<Listed>, BackendError> =>
       crons.inspect(key).pipe(
-        Effect.map(({ now, record }) => record === undefined ? [] : [{ status: statusOf(key, record, now), record }]),
+        Effect.map((seen) => seen.record ? [{ status: statusOf(key, seen.record, seen), record: seen.record }] : []),
         Effect.catchIf(isUnreadable, (error) => Effect.as(onUnreadable(key, error), []))
       )
     const keys = (yield* crons.keys).filter((key) => key.startsWith(startsWith))

@@ -1,6 +1,6 @@
 /** The records of cron jobs in memory. This does what `advance.lua` does, on a clock that never goes back. */
 import type { CronAnswer, CronOffer } from "../port/cronRecord.js"
-import { aheadMillisMax, further, textOf } from "../port/cronRecord.js"
+import { aheadMillisMax, further, laterPause, textOf } from "../port/cronRecord.js"
 import { forgetOldest } from "./expiry.js"
 
 export const advance = (
@@ -12,9 +12,13 @@ export const advance = (
   const isExpired = ({ expiresAt }: CronOffer) => expiresAt < now
   forgetOldest(records, isExpired)
   const found = records.get(key)
-  const stored = found === undefined || isExpired(found) ? undefined : found.record
-  if (offer === undefined || offer.record.tick > now + aheadMillisMax) return { now, record: stored, isOffered: false }
-  const record = further(stored, offer.record)
-  if (record !== stored) records.set(key, offer)
-  return { now, record, isOffered: record !== undefined && textOf(record) === textOf(offer.record) }
+  const stored = found === undefined || isExpired(found) ? undefined : found
+  const pause = laterPause(stored?.pause, offer?.pause)
+  const answer = { now, record: stored?.record, isOffered: false, ...pause && { pause } }
+  if (offer === undefined || offer.record.tick > now + aheadMillisMax) return answer
+  const record = further(stored?.record, offer.record) ?? offer.record
+  if (record !== stored?.record || pause !== stored.pause) {
+    records.set(key, { record, pause, expiresAt: Math.max(offer.expiresAt, pause?.until ?? 0) })
+  }
+  return { ...answer, record, isOffered: textOf(record) === textOf(offer.record) }
 }

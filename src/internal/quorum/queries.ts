@@ -2,7 +2,7 @@
 import * as Effect from "effect/Effect"
 import type { BackendError } from "../../DlockError.js"
 import type { CronAnswer, CronOffer } from "../port/cronRecord.js"
-import { further } from "../port/cronRecord.js"
+import { further, laterPause } from "../port/cronRecord.js"
 import type { ServerReport, Target } from "../port/store.js"
 import type { Page, Stores } from "../port/stores.js"
 import * as Limits from "../timing/limits.js"
@@ -44,7 +44,8 @@ export const advance = (members: Members, key: string, offer?: CronOffer): Effec
     const now = Math.min(...answers.map(({ now }) => now).sort((a, b) => b - a).slice(0, members.majority))
     const accepted = answers.filter(({ isOffered }) => isOffered).length >= members.majority ? offer?.record : undefined
     const record = answers.map(({ record }) => record).reduce(further, accepted)
-    return { now, record, isOffered: accepted !== undefined && record === accepted }
+    const pause = answers.map(({ pause }) => pause).reduce(laterPause)
+    return { now, record, isOffered: accepted !== undefined && record === accepted, ...pause && { pause } }
   })
 
 /** What each member reports about itself, or why it does not. */

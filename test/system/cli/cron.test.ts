@@ -115,3 +115,32 @@ it.live("It lists 1,000 jobs, goes on after unreadable records, and writes nothi
     yield* Effect.promise(() => client.call("ACL", "SETUSER", "default", "-hmget"))
     assert.include(yield* cron(), { code: 69, stdout: "" })
   }))
+
+it.live("R93: `dlock pause` and `dlock resume` say what they have done, and the listings show the pause", () =>
+  Effect.gen(function*() {
+    const prefix = randomUUID()
+    const { store } = yield* connectRedis(redisUrl(), { prefix })
+    const dlock = (...args: ReadonlyArray<string>) =>
+      Effect.promise(() => runCli(redisUrl(), [...args, "--prefix", prefix]))
+    yield* store.advance("billing", offerOf({ state: "Running" }))
+
+    const paused = yield* dlock("pause", "billing", "--for", "4h")
+    const [, until = ""] = /^"billing" is paused until (\S+Z)\. A run has already started/.exec(paused.stdout) ?? []
+    assert.closeTo(Date.parse(until) - Date.now(), 4 * 3_600_000, 60_000)
+    const shown = yield* Effect.all([dlock("cron"), dlock("inspect", "billing")], { concurrency: 2 })
+    for (const { stdout } of shown) {
+      assert.isTrue(stdout.includes(`paused until ${until}`) && !stdout.includes(footnote))
+    }
+
+    assert.strictEqual((yield* dlock("resume", "billing")).stdout, `Resumed "billing".\n`)
+    assert.deepStrictEqual(objectsIn((yield* dlock("resume", "billing", "--json")).stdout), [
+      { key: "billing", wasPaused: false }
+    ])
+
+    const mistakes = [["biling", "--for", "4h"], ["billing"], ["billing", "--for", "400d"]]
+    const errors = yield* Effect.forEach(mistakes, (args) => dlock("pause", ...args), { concurrency: 3 })
+    assert.deepStrictEqual(errors.map(({ code }) => code), [2, 2, 2])
+    for (const [i, words] of [`no cron job with the key "biling"`, "--for", "--for"].entries()) {
+      assert.include(errors[i]?.stderr, words)
+    }
+  }))

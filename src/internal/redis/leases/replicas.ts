@@ -201,7 +201,8 @@ const unconfirmed = (operation: string, cause: unknown): BackendError =>
  * - `leave` with a reservation: it fails, and is repeated until replicas have it, because a ticket must stay valid.
  * - Other calls of `leave`, and `revoke`, need no confirmation. After a failover the leave is repeated, or the lease
  *   ends by itself.
- * - `advance` with an offer: the primary has the record. The call is repeated until replicas have it too.
+ * - `advance` with an offer: the primary has the record. The call is repeated until replicas have it too. The caller
+ *   of `pause` or `resume` gets the error.
  * - `raiseFence`: only a quorum sends it, and its servers have no replicas.
  *
  * `keyOf` returns a further key in the slot of a target. Flights need no confirmation, because a job that runs twice
@@ -265,7 +266,8 @@ export const make = (
   const advance: Store["advance"] = (key, offer) =>
     Effect.tap(
       stores.advance(key, offer),
-      ({ isOffered }) => isOffered ? confirmer.confirm("advance", keyOf({ kind: "lock", key })) : Effect.void
+      ({ isOffered }) =>
+        isOffered || offer?.pause ? confirmer.confirm("advance", keyOf({ kind: "lock", key })) : Effect.void
     )
 
   return { ...stores, confirms: true, acquire, refresh, withdraw, leave, lower, advance }
