@@ -1,4 +1,4 @@
-/** `dlock board`: shows held locks and waiters live, in a browser on this machine. */
+/** `dlock board`: shows held locks, waiters and cron jobs live, in a browser on this machine. */
 import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
 import * as Console from "effect/Console"
@@ -29,7 +29,7 @@ const input = {
     Flag.withDefault(0)
   ),
   release: Flag.Boolean("release").pipe(
-    Flag.withDescription("Add a button that releases a lock. The address of the page then contains a token"),
+    Flag.withDescription("Add buttons that release a lock or cancel a shared job. The address of the page then contains a token"),
     Flag.withDefault(false)
   )
 }
@@ -51,6 +51,7 @@ export const board = Command.make("board", input, ({ port, release, ...options }
     const { client } = yield* RedisLayer.Redis
     client.on("close", poller.onDisconnect)
     // Fails if Redis is unreachable at the start.
+    yield* poller.cronJobs.search
     yield* poller.poll
     const token = release ? randomBytes(16).toString("base64url") : undefined
     const handle = (request: Request) => Effect.provide(handleRequest(token, subject, poller, request), context)
@@ -59,7 +60,7 @@ export const board = Command.make("board", input, ({ port, release, ...options }
     return yield* poller.run
   }).pipe(Effect.scoped, Effect.provide(connected()))).pipe(
     Command.withDescription(
-      "Serve a live page on 127.0.0.1 that shows holders, waiters and lost locks."
+      "Serve a live page on 127.0.0.1 that shows holders, waiters, lost locks and cron jobs."
     ),
     Command.withShortDescription("Watch the keys in a browser"),
     Command.withExamples([

@@ -8,13 +8,10 @@ import { unused } from "./messages.js"
 /** A holder at work, as it was last seen. */
 interface Lease {
   readonly holding: Holding
+  readonly heldFor: number
   readonly remaining: number
-  /** What it had remaining when it was first seen, or last seen renewed. */
-  readonly term: number
-  /** From its grant to the end of that term. */
-  readonly lifetime: number
-  /** An estimate, because Redis does not know it. */
-  readonly ttl: number
+  /** For each of the last two renewals that the board has seen, the least time that the lease can have had left. */
+  readonly renewals: ReadonlyArray<number>
 }
 
 export interface Track {
@@ -39,6 +36,9 @@ const retentionMillis = { released: 60_000, unknown: 600_000, lost: 3_600_000 }
 /** Two observations of the same moment can differ by this. */
 const toleranceMillis = 1000
 
+/** Redis rounds the age of a lease and its remaining time separately. */
+const roundingMillis = 5
+
 const startOf = ({ heldFor }: Holder, now: number): number => now - Duration.toMillis(heldFor)
 
 const isSameRun = ({ from, name }: Holding, leader: Holder, now: number): boolean =>
@@ -51,28 +51,38 @@ const identityOf = (holder: Holder, leases: ReadonlyArray<Lease>, now: number): 
 
 const identify = ({ fencingToken, from }: Holding): number => fencingToken ?? from
 
-const defaultTtlMillis = 10_000
-
-/** Two observations of a distant Redis take up to this long. */
-const usualGapMillis = 2_000
-
-/** A `hold` or an extension makes one term longer than the ttl, so it takes two to show a ttl above the default. */
-const termsOf = (known: Lease | undefined, holder: Holder): Omit<Lease, "holding"> => {
+const leaseOf = (known: Lease | undefined, holder: Holder, now: number): Lease => {
+  const heldFor = Duration.toMillis(holder.heldFor)
   const remaining = Duration.toMillis(holder.remaining)
-  const lifetime = Duration.toMillis(holder.heldFor) + remaining
-  const isSameTerm = known !== undefined && remaining <= known.remaining && lifetime < known.lifetime + toleranceMillis
-  if (isSameTerm) return { ...known, remaining }
-  return { remaining, lifetime, term: remaining, ttl: Math.min(known?.term ?? defaultTtlMillis, remaining) }
+  const expiresAt = now + remaining
+  if (known === undefined) {
+    const holding = { fencingToken: holder.fencingToken, name: nameOf(holder), from: now - heldFor, expiresAt }
+    return { holding, heldFor, remaining, renewals: [] }
+  }
+  const withoutRenewal = known.remaining - (heldFor - known.heldFor)
+  const added = remaining - withoutRenewal
+  // A renewal adds a third of the ttl.
+  const renewals = added > remaining / 4 ? [...known.renewals.slice(-1), withoutRenewal] : known.renewals
+  const holding = Math.abs(added) > roundingMillis ? { ...known.holding, expiresAt } : known.holding
+  return { holding, heldFor, remaining, renewals }
+}
+
+/**
+ * Whether the holder has renewed, and then let its lease run lower than before. It takes two renewals, because an
+ * `extend` looks like one. In a long gap, even an overdue holder may have recovered and finished.
+ */
+const hasStoppedRenewing = ({ remaining, renewals }: Lease, gap: number): boolean => {
+  const least = Math.min(...renewals)
+  return renewals.length === 2 && remaining <= least && gap <= 2 * least
 }
 
 /** `rest` is what Redis still lists of the holder, which is a reservation or an expired lease. */
-const howEnded = ({ remaining, ttl }: Lease, rest: Holder | undefined, { isAfterOutage, now, previous }: Poll) => {
+const howEnded = (lease: Lease, rest: Holder | undefined, { isAfterOutage, now, previous }: Poll) => {
   if (rest !== undefined) return rest.isKept ? "released" : "lost"
   if (isAfterOutage) return "unknown"
   const gap = now - previous
-  if (remaining > gap) return "released"
-  // A live holder renews with two thirds of its ttl left. In a long gap, even one that seemed overdue may have finished.
-  return remaining < ttl / 2 && gap < Math.max(ttl / 2, usualGapMillis) ? "lost" : "unknown"
+  if (lease.remaining > gap) return "released"
+  return hasStoppedRenewing(lease, gap) ? "lost" : "unknown"
 }
 
 const end = (lease: Lease, rest: Holder | undefined, poll: Poll): Holding => {
@@ -121,9 +131,8 @@ const advance = ({ leases, state }: Track, inspection: Inspection | undefined, p
   const seen = new Map((inspection ? holdersOf(inspection) : []).map((one) => [identityOf(one, leases, now), one]))
   const next = [...seen].filter(([, holder]) => isWorking(holder)).map(([identity, holder]): Lease => {
     const known = before.get(identity)
-    const holding = { fencingToken: holder.fencingToken, name: nameOf(holder), from: startOf(holder, now) }
     before.delete(identity)
-    return { ...termsOf(known, holder), holding: known?.holding ?? holding }
+    return leaseOf(known, holder, now)
   })
   const holdings = [
     ...state.holdings.filter(({ end }) => end !== undefined && now - end.noticedAt < retentionMillis[end.how]),

@@ -15,7 +15,9 @@ export interface Holding extends Span {
   /** Undefined for a flight. */
   readonly fencingToken: number | undefined
   readonly name: string
-  /** `lost`: its lease has expired. `unknown`: the board has not read the key in time, and `until` is its last sight. */
+  /** When its lease ends unless it is renewed. */
+  readonly expiresAt: number
+  /** `lost`: its lease has expired. `unknown`: it may have been released or have expired, and `until` is its last sight. */
   readonly end?: { readonly how: "released" | "lost" | "unknown"; readonly noticedAt: number }
 }
 
@@ -52,6 +54,22 @@ export interface KeyState extends Description {
   readonly queues: ReadonlyArray<Span>
 }
 
+/** A cron job, with the texts of `dlock cron`. */
+export interface CronJob {
+  readonly key: string
+  readonly keyText: string
+  readonly schedule: string
+  readonly timeZone: string
+  readonly latestTick: string
+  readonly result: string
+  readonly nextTick: string
+  readonly ranOn: string
+  readonly hasFailed: boolean
+  readonly isPaused: boolean
+  /** Explains a next tick that has passed, or is empty. */
+  readonly footnote: string
+}
+
 /** What has changed since the `readAt` that a page names. */
 export interface Change {
   /** When the board last read all keys. */
@@ -65,6 +83,8 @@ export interface Change {
   readonly states: ReadonlyArray<KeyState>
   /** The `id` of each key that was unused for a while. Undefined if `states` has all keys. */
   readonly gone: ReadonlyArray<string> | undefined
+  /** All cron jobs in their order. Undefined if none has changed. */
+  readonly cronJobs: ReadonlyArray<CronJob> | undefined
 }
 
 /** What the board watches, so that an operator can tell production from staging. */
@@ -77,6 +97,12 @@ export interface Subject {
 export interface Answer extends Change, Subject {
   /** Whether the page has the token of a board with `--release`. */
   readonly mayRelease: boolean
+}
+
+/** It names the run that the operator has seen, by the `from` of its holding. */
+export interface CancelRequest {
+  readonly key: string
+  readonly from: number
 }
 
 /** It names the holders that the operator has seen, so it cannot hit a later one, however late or often it comes. */

@@ -1,7 +1,8 @@
-/** The dialog that releases a key. It acts only on the holders that it names. */
-import type { KeyState, ReleaseRequest } from "../messages.js"
+/** The dialogs that release a key and cancel a shared job. They act only on the holders that they name. */
+import type { CancelRequest, KeyState, ReleaseRequest } from "../messages.js"
 import { ask } from "./board.js"
 import { byId, element, setText } from "./dom.js"
+import { isHeld } from "./row.js"
 
 const dialog = byId("confirm", HTMLDialogElement)
 const choices = byId("choices", HTMLFieldSetElement)
@@ -19,8 +20,23 @@ const choose = (next: typeof chosen): void => {
   for (const [button] of actions) button.disabled = next === undefined
 }
 
-export const confirmRelease = ({ key, keyText, kind, occupants }: KeyState): void => {
-  if (kind === "flight") return
+const cancelOutcome = byId("cancel-outcome", HTMLElement)
+
+let chosenRun: CancelRequest | undefined
+
+const confirmCancel = ({ holdings, key, keyText }: KeyState): void => {
+  const run = holdings.find(isHeld)
+  if (run === undefined) return
+  chosenRun = { key, from: run.from }
+  setText(byId("job", HTMLElement), keyText)
+  setText(byId("runner", HTMLElement), run.name)
+  setText(cancelOutcome, "")
+  byId("confirm-cancel", HTMLDialogElement).showModal()
+}
+
+export const confirmRelease = (state: KeyState): void => {
+  const { key, keyText, kind, occupants } = state
+  if (kind === "flight") return confirmCancel(state)
   const all = { label: `all of these (${occupants.length})`, tokens: occupants.map(({ fencingToken }) => fencingToken) }
   const each = occupants.map(({ fencingToken, label }) => ({ label, tokens: [fencingToken] }))
   const reserved = occupants.filter(({ reservation }) => reservation).map(({ fencingToken }) => fencingToken)
@@ -37,9 +53,9 @@ export const confirmRelease = ({ key, keyText, kind, occupants }: KeyState): voi
   dialog.showModal()
 }
 
-const release = async (request: ReleaseRequest): Promise<string> => {
+const send = async (path: string, request: ReleaseRequest | CancelRequest): Promise<string> => {
   try {
-    return await (await ask("/release", timeoutMillis, request)).text()
+    return await (await ask(path, timeoutMillis, request)).text()
   } catch {
     return "The board is not responding. It may still act on this choice, but on no later holder."
   }
@@ -51,7 +67,15 @@ for (const [button, force] of actions) {
     // The second click of a double click can land on a dialog that the first has opened.
     if (target === undefined || detail > 1) return
     setText(outcome, "…")
-    const answer = await release({ ...target, force })
+    const answer = await send("/release", { ...target, force })
     if (chosen === target) setText(outcome, answer)
   })
 }
+
+byId("cancel", HTMLButtonElement).addEventListener("click", async ({ detail }) => {
+  const target = chosenRun
+  if (target === undefined || detail > 1) return
+  setText(cancelOutcome, "…")
+  const answer = await send("/cancel", target)
+  if (chosenRun === target) setText(cancelOutcome, answer)
+})

@@ -1,7 +1,8 @@
 /** The page of `dlock board`. It shows what the board has read, and its times move on only with a new reading. */
-import type { Answer, KeyState } from "../messages.js"
+import type { Answer, CronJob, KeyState } from "../messages.js"
 import { unused } from "../messages.js"
 import { ask } from "./board.js"
+import { showCronJobs, summarizeCronJobs } from "./cronTable.js"
 import { confirmRelease } from "./dialog.js"
 import { byId, setText } from "./dom.js"
 import { endedAs, isFree, isHeld, Row } from "./row.js"
@@ -27,6 +28,7 @@ const staleMillis = 3000
 const rows = new Map<string, Row>()
 /** The `id` of each row whose key the board has forgotten. It stays while the operator aims at a row. */
 const forgotten = new Set<string>()
+let cronJobs: ReadonlyArray<CronJob> = []
 let latest = { readAt: 0, ifEmpty: "", receivedAt: performance.now() }
 
 const heldSince = ({ holdings }: KeyState): number => holdings.find(isHeld)?.from ?? Infinity
@@ -45,8 +47,7 @@ const orders: Readonly<Record<string, (one: KeyState, other: KeyState) => number
 
 const compare = (one: string, other: string): number => Number(one > other) - Number(one < other)
 
-const chosenRows = (): ReadonlyArray<Row> => {
-  const query = filter.value.trim().toLowerCase()
+const chosenRows = (query: string): ReadonlyArray<Row> => {
   return [...rows.values()].filter((row) => query === "" || row.text.toLowerCase().includes(query))
     .sort(({ state: one }, { state: other }) =>
       orders[sort.value]?.(one, other) || compare(one.key, other.key) || compare(one.kind, other.kind)
@@ -74,7 +75,9 @@ const placeInOrder = (shown: ReadonlyArray<Row>): void => {
 /** No row moves while the operator aims at one. */
 const arrange = (isAiming = false): void => {
   for (const id of forgotten) if (!isAiming || !rows.get(id)?.element.isConnected) remove(id)
-  const chosen = chosenRows()
+  const query = filter.value.trim().toLowerCase()
+  showCronJobs(cronJobs, query, maxRows)
+  const chosen = chosenRows(query)
   const shown = chosen.slice(0, maxRows)
   if (!isAiming) placeInOrder(shown)
   else for (const { element } of shown) if (!element.isConnected && body.rows.length < maxRows) body.append(element)
@@ -87,7 +90,9 @@ const summarize = (): void => {
   const count = (of: (state: KeyState) => number) => [...rows.values()].reduce((sum, { state }) => sum + of(state), 0)
   const held = count(({ holdings }) => Number(holdings.some(isHeld)))
   const lost = count((state) => endedAs(state, "lost").length)
-  setText(summary, `${held} held, ${count(({ waiting }) => waiting)} waiting, ${lost} lost`)
+  const waiting = count(({ waiting }) => waiting)
+  const reserved = count(({ occupants }) => occupants.filter(({ reservation }) => reservation).length)
+  setText(summary, `${held} held, ${waiting} waiting, ${lost} lost, ${reserved} reserved${summarizeCronJobs(cronJobs)}`)
 }
 
 /** Only the visible rows are animated, because a thousand would overload the browser. */
@@ -129,7 +134,8 @@ const remove = (id: string): void => {
   visible.delete(element)
 }
 
-const apply = ({ gone, ifEmpty, mayRelease, notice, readAt, scope, server, states }: Answer): void => {
+const apply = (answer: Answer): void => {
+  const { gone, ifEmpty, mayRelease, notice, readAt, scope, server, states } = answer
   // A tab shows only the beginning of its title.
   setText(title, `${server} · ${scope} · dlock board`)
   for (const line of document.querySelectorAll(".scope")) setText(line, scope)
@@ -140,6 +146,7 @@ const apply = ({ gone, ifEmpty, mayRelease, notice, readAt, scope, server, state
   const sent = new Set(states.map(({ id }) => id))
   for (const id of gone ?? [...rows.keys()].filter((id) => !sent.has(id))) forget(id)
   states.forEach(show)
+  cronJobs = answer.cronJobs ?? cronJobs
   summarize()
   serverNotice.hidden = notice === ""
   setText(serverNotice, notice)

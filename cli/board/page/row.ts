@@ -27,18 +27,47 @@ export const isFree = ({ holdings, notes, waiting }: KeyState): boolean =>
 export const endedAs = ({ holdings }: KeyState, how: "lost" | "unknown"): ReadonlyArray<Holding> =>
   holdings.filter(({ end }) => end?.how === how)
 
-/** How and when holders have vanished, and their names. Losses come first, because the summary counts them. */
-const describeEnds = (state: KeyState, now: number): readonly [what: string, names: string] => {
-  const [lost, unknown] = [endedAs(state, "lost"), endedAs(state, "unknown")]
-  const ended = lost.length > 0 ? lost : unknown
+/** How and when these holders have vanished, and their names. */
+const describeEnds = (ended: ReadonlyArray<Holding>, now: number): readonly [what: string, names: string] => {
   if (ended.length === 0) return ["", ""]
   const ages = new Set(ended.map(({ until = 0 }) => formatMillis(now - until)))
   const when = [...ages].toSpliced(1, ages.size - 2).join(" to ")
   const names = [...new Set(ended.map(({ name }) => name))].join(", ")
-  if (lost.length === 0) return [`end unknown, last seen ${when} ago: `, names]
-  const times = lost.length > 1 ? `${lost.length} times, ` : ""
+  if (ended[0]?.end?.how === "unknown") return [`end unknown, last seen ${when} ago: `, names]
+  const times = ended.length > 1 ? `${ended.length} times, ` : ""
   return [`lost ${times}${when} ago by `, names]
 }
+
+const noticedAt = (ended: ReadonlyArray<Holding>): number => ended.at(-1)?.end?.noticedAt ?? 0
+
+/** The latest ends come first. Earlier losses stay, because the summary counts them. */
+const endsOf = (state: KeyState) => {
+  const lost = endedAs(state, "lost")
+  const unknown = endedAs(state, "unknown")
+  return noticedAt(unknown) > noticedAt(lost) ? { latest: unknown, earlier: lost } : { latest: lost, earlier: [] }
+}
+
+/** When the first lease ends, as in `dlock ls`, or else the reservation. */
+const describeLeft = ({ holdings, occupants }: KeyState, now: number): string => {
+  const leaseEnd = holdings.filter(isHeld).reduce((first, { expiresAt }) => Math.min(first, expiresAt), Infinity)
+  if (leaseEnd < Infinity) return `lease ends in ${formatMillis(leaseEnd - now)}`
+  const reservation = occupants.find((one) => one.reservation)?.reservation
+  return reservation === undefined ? "" : `${formatMillis(reservation.until - now)} left`
+}
+
+/** Redis counts the processes that wait for a shared job, and not their callers. */
+const describeWaiting = ({ kind, waiting }: KeyState): string => {
+  if (waiting === 0) return "–"
+  return kind === "flight" ? `${waiting} ${waiting === 1 ? "process" : "processes"}` : String(waiting)
+}
+
+/** People paste it into a shell, so it leaves out an id that single quotes do not make safe. */
+const cancelCommandOf = ({ key, keyText }: KeyState): string => {
+  if (key !== keyText || /^-|['\\]/.test(key)) return "dlock cancel ID"
+  return /^[\w/:.-]+$/.test(key) ? `dlock cancel ${key}` : `dlock cancel '${key}'`
+}
+
+const kindNames = { lock: "lock", semaphore: "semaphore", readWriteLock: "read-write lock", flight: "shared job" }
 
 /** Only their age tells the holders in one process apart. */
 const withAges = (state: KeyState, now: number): KeyState => ({
@@ -83,6 +112,7 @@ export class Row {
   private readonly button = element("button")
   private readonly holder = element("div", "name")
   private readonly notes = element("small", "waits")
+  private readonly command = element("small", "command")
   private readonly heldFor = element("div")
   private readonly left = element("small")
   private readonly waiting = element("div")
@@ -90,19 +120,20 @@ export class Row {
   private readonly timeline = element("div", "timeline")
   private readonly end = element("span")
   private readonly endedBy = element("div", "name")
+  private readonly earlierEnd = element("span", "earlier")
   private bars: ReadonlyArray<{ readonly bar: HTMLElement; readonly span: Span }> = []
 
   /** `now` is the time of the reading that the row shows. */
   constructor(public state: KeyState, private now: number, release: (state: KeyState) => void) {
     const [belowKey, belowTimeline] = [element("small"), element("small", "lost")]
     setText(this.key, state.keyText)
-    setText(this.button, "Release…")
+    setText(this.button, state.kind === "flight" ? "Cancel…" : "Release…")
     this.button.addEventListener("click", () => release(withAges(this.state, this.now)))
     belowKey.append(this.button, this.kind)
-    belowTimeline.append(this.end, this.endedBy)
+    belowTimeline.append(this.end, this.endedBy, this.earlierEnd)
     const cells = [
       [this.key, belowKey],
-      [this.holder, this.notes],
+      [this.holder, state.kind === "flight" ? this.command : this.notes],
       [this.heldFor, this.left],
       [this.waiting, this.queuedFor],
       [this.timeline, belowTimeline]
@@ -116,13 +147,15 @@ export class Row {
     const { holdings, idle, kind, notes, occupants, queues, usage, waiting } = state
     const [first, ...others] = holdings.filter(isHeld)
     this.element.classList.toggle("free", isFree(state))
-    this.button.disabled = occupants.length === 0
-    setText(this.kind, [kind === "readWriteLock" ? "read-write lock" : kind, ...usage ? [usage] : []].join(", "))
+    const isCancellable = kind === "flight" && first !== undefined
+    this.button.disabled = occupants.length === 0 && !isCancellable
+    setLine(this.command, isCancellable ? cancelCommandOf(state) : "")
+    setText(this.kind, [kindNames[kind], ...usage ? [usage] : []].join(", "))
     const more = others.length > 0 ? ` and ${others.length} more` : ""
     const holder = [...idle, ...first ? [first.name + more] : []].join(", ") || (isFree(state) ? "free" : "nobody")
-    setName(this.holder, holder, occupants.map(({ label }) => label).join("\n"))
+    setName(this.holder, holder, occupants.map(({ label }) => label).join("\n") || holder)
     setLine(this.notes, notes)
-    setText(this.waiting, waiting === 0 ? "–" : String(waiting))
+    setText(this.waiting, describeWaiting(state))
     this.waiting.classList.toggle("waits", waiting > 0)
     this.bars = [
       ...holdings.map((span) => ({
@@ -144,20 +177,23 @@ export class Row {
     }
     const { holdings, occupants, queues, waiting } = this.state
     const first: Span | undefined = holdings.find(isHeld) ?? occupants.find((one) => one.reservation)?.reservation
-    const [queue, [what, names]] = [queues.at(-1), describeEnds(this.state, now)]
+    const queue = queues.at(-1)
+    const { earlier, latest } = endsOf(this.state)
+    const [what, names] = describeEnds(latest, now)
     setText(this.heldFor, first === undefined ? "–" : formatMillis(now - first.from))
-    setLine(this.left, first?.until === undefined ? "" : `${formatMillis(first.until - now)} left`)
+    setLine(this.left, describeLeft(this.state, now))
     setLine(this.queuedFor, waiting > 0 && queue ? `queue seen for ${formatMillis(now - queue.from)}` : "")
     setLine(this.end, what)
     setName(this.endedBy, names)
+    setLine(this.earlierEnd, describeEnds(earlier, now).join(""))
   }
 
   /** All that the row shows, for the filter. Without its timers, or rows would come and go as those run. */
   get text(): string {
-    const { end, endedBy, holder, key, kind, notes, queuedFor, state, waiting } = this
+    const { earlierEnd, end, endedBy, holder, key, kind, notes, queuedFor, state, waiting } = this
     return [
       ...[key, kind, holder, waiting, endedBy].map(({ textContent }) => textContent),
-      ...[notes, queuedFor, end].map(({ textContent }) => textContent.replace(timers, "")),
+      ...[notes, queuedFor, end, earlierEnd].map(({ textContent }) => textContent.replace(timers, "")),
       ...state.holdings.filter(isHeld).map(({ name }) => name),
       state.key
     ].join("\n")

@@ -1,5 +1,6 @@
 /** How `dlock board` judges the end of a holder when its readings are seconds apart. */
 import { assert, it } from "@effect/vitest"
+import type { Lock } from "effect-dlock"
 import { Dlock } from "effect-dlock"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
@@ -60,14 +61,46 @@ const killed = (ttl: number, hold: number, killedAt: number) => (now: number): R
   return Duration.isPositive(remaining) ? [lock] : []
 }
 
-it.effect("A killed holder is lost, with or without a `hold`", () =>
+it.effect("A killed holder is lost if the board has seen it renew, with or without a `hold`", () =>
   Effect.gen(function*() {
-    for (const [ttl, gap, earliest] of [[3, 1, 0], [10, 3, 0], [30, 4, 0], [30, 9, 40]] as const) {
+    for (const [ttl, gap] of [[3, 1], [10, 3], [30, 4], [30, 9]] as const) {
       for (const hold of [0, 60]) {
-        for (let killedAt = earliest + (earliest > 0 ? hold : 0); killedAt < 130; killedAt += 7) {
+        for (let killedAt = hold + ttl + gap; killedAt < 160; killedAt += 7) {
           const read = (now: number) => Effect.succeed(killed(ttl, hold, killedAt)(now))
           assert.strictEqual(yield* endOf(gap, read), "lost", `ttl ${ttl}, hold ${hold}, killed at ${killedAt}`)
         }
       }
     }
   }))
+
+it.effect("The end of a killed holder is unknown if the board has not seen it renew", () =>
+  Effect.gen(function*() {
+    assert.strictEqual(yield* endOf(1, (now) => Effect.succeed(killed(10, 60, 20)(now))), "unknown")
+  }))
+
+it.effect("A job that ends within 2 s of the end of a `hold`, an `extend` or an unrenewed lease is not lost", () =>
+  Effect.gen(function*() {
+    const extended = (work: number, options: Lock.Options) =>
+      Effect.scoped(Effect.gen(function*() {
+        const lock = yield* Dlock.lock("k", options)
+        yield* Effect.sleep(2_000)
+        yield* lock.extend(6_000)
+        yield* Effect.sleep(work - 2_000)
+      }))
+    for (const gap of [0.3, 1, 1.6]) {
+      for (let work = 6_000; work < 8_000; work += 150) {
+        const jobs: Record<string, Effect.Effect<unknown, unknown, Dlock.Dlock>> = {
+          hold: Dlock.singleton("k", Effect.sleep(work), { ttl: 1_500, hold: 8_000 }),
+          unrenewed: Dlock.withLock(Effect.sleep(work), "k", { ttl: 8_000, renew: false }),
+          extended: extended(work, { ttl: 1_500 }),
+          extendedOnly: extended(work, { ttl: 6_000, renew: false })
+        }
+        for (const [name, job] of Object.entries(jobs)) {
+          yield* Effect.forkChild(job)
+          const read = () => Effect.andThen(TestClock.adjust(gap * 1000), Stream.runCollect(Dlock.list()))
+          assert.notStrictEqual(yield* endOf(gap, read), "lost", `${name}, work ${work}, gap ${gap}`)
+          yield* TestClock.adjust(10_000)
+        }
+      }
+    }
+  }).pipe(Effect.provide(Dlock.layerMemory)))

@@ -55,16 +55,24 @@ describe("a board", () => {
       assert.deepStrictEqual(poller.changeSince().states, [])
     }).pipe(Effect.provide(Dlock.layerMemory)))
 
-  it.effect("The board distinguishes an expired lease from a released one, unless it has not polled for a while", () =>
+  it.effect("A lease that was never renewed is lost only if Redis lists it as expired", () =>
     Effect.gen(function*() {
-      for (const gap of [0, 2000, 20_000]) {
+      for (const [lockDelay, how] of [[0, "unknown"], [1_000, "lost"]] as const) {
         const poller = makePoller()
-        yield* hold({ ttl: "5 seconds", renew: false })
-        yield* pollFor(poller, 300)
-        yield* TestClock.adjust(gap)
-        yield* pollFor(poller, 6000)
-        assert.deepStrictEqual(endsOf(poller), [gap < 2500 ? "lost" : "unknown"])
+        yield* hold({ ttl: "5 seconds", renew: false, lockDelay })
+        yield* pollFor(poller, 6600)
+        assert.deepStrictEqual(endsOf(poller), [how])
       }
+    }).pipe(Effect.provide(Dlock.layerMemory)))
+
+  it.effect("The end of a lease moves with each renewal", () =>
+    Effect.gen(function*() {
+      const poller = makePoller()
+      yield* hold({ ttl: "30 seconds" })
+      yield* pollFor(poller, 900)
+      assert.strictEqual(holdingsOf(poller)[0]?.expiresAt, 30_000)
+      yield* pollFor(poller, 12_000)
+      assert.closeTo(holdingsOf(poller)[0]!.expiresAt, 40_000, 2_000)
     }).pipe(Effect.provide(Dlock.layerMemory)))
 
   it.effect("The board does not report a key as lost when it was only reserved by `hold`", () =>

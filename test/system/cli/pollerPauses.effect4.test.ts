@@ -5,6 +5,7 @@ import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
 import { Poller } from "../../../cli/board/poller.js"
+import { crons, cronsOf } from "../../../src/internal/cron/access.js"
 
 /** Runs a board for a minute. Its polls take these times, and the next one never ends. Returns each `readAt`. */
 const readingsWith = (...pollMillis: Array<number>) =>
@@ -32,3 +33,26 @@ it.effect("After a suspension during a poll, the board does not show what that h
 
 it.effect("If Redis stays slow, the board skips only one reading", () =>
   Effect.map(readingsWith(100, 5_000, 5_000), (readings) => assert.deepStrictEqual(readings, [100, 10_400])))
+
+it.effect("The board reads locks, cron jobs and servers concurrently, and searches for cron jobs in the background", () =>
+  Effect.gen(function*() {
+    const dlock = yield* Dlock.Dlock
+    const real = yield* cronsOf(dlock)
+    const calls = { searches: 0, reads: 0 }
+    const slowly = (name: keyof typeof calls) => Effect.andThen(Effect.sync(() => calls[name]++), Effect.sleep(200))
+    const slow = {
+      ...dlock,
+      list: () => Stream.drain(Stream.fromEffect(Effect.sleep(200))),
+      health: Effect.delay(dlock.health, 200),
+      [crons]: {
+        ...real,
+        keys: Effect.as(slowly("searches"), ["job"]),
+        inspect: (key: string) => Effect.andThen(slowly("reads"), real.inspect(key))
+      }
+    }
+    const poller = new Poller({}, Effect.succeed("empty"))
+    const board = Effect.andThen(poller.cronJobs.search, poller.run)
+    yield* Effect.forkChild(Effect.provideService(board, Dlock.Dlock, slow))
+    yield* TestClock.adjust(12_000)
+    assert.deepStrictEqual(calls, { searches: 3, reads: 24 })
+  }).pipe(Effect.provide(Dlock.layerMemory)))

@@ -14,7 +14,7 @@ import { boardFixture } from "./boardFixture.js"
 import { keysOf, openDialog, press, rowOf, says, shows } from "./boardPage.js"
 import { addressesOf, clustered } from "./topologies.js"
 
-const { boardWith, hold, job, locks, namesOf, open, permit, run, server, startBoard, startBoardAt } =
+const { boardWith, hold, job, locks, namesOf, open, permit, recordCronJob, run, server, startBoard, startBoardAt } =
   await boardFixture()
 
 /** Sends a raw HTTP request, which can set any Host header. */
@@ -181,8 +181,9 @@ describe("a release on the board", () => {
     await using cluster = DlockPromise.make({ url })
     // Each primary has one of these.
     const handles = await Promise.all([..."abc"].map((tag) => cluster.acquire(`{${tag}}key`)))
+    await recordCronJob(url)
     const page = await open((await startBoardAt(url, "--release")).url)
-    assert.deepStrictEqual(await keysOf(page), ["{a}key", "{b}key", "{c}key"])
+    assert.deepStrictEqual(await keysOf(page), ["{a}key", "{b}key", "{c}key", "yearly"])
     await openDialog(page, "{b}key").then(() => press(page, "Force"))
     await shows(page, "{b}key", "free").then(() => waitFor(() => handles[1]!.signal.aborted))
     assert.deepStrictEqual(handles.map(({ signal }) => signal.aborted), [false, true, false])

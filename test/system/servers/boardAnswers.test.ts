@@ -15,7 +15,7 @@ import { boardFixture } from "./boardFixture.js"
 import { openDialog, press, rowOf, shows } from "./boardPage.js"
 import { addressesOf, ask, certificate, watched } from "./topologies.js"
 
-const { locks, open, run, server, startBoard, startBoardAt } = await boardFixture()
+const { locks, open, recordCronJob, run, server, startBoard, startBoardAt } = await boardFixture()
 
 const quiet = { info: () => {}, warn: () => {}, error: () => {} }
 
@@ -115,11 +115,14 @@ describe("a server", () => {
     assert.include(await answerTo(page, "Ask to stop"), "Asked 1 holder to stop.")
     assert.strictEqual((await holder.ended).code, 76)
     await shows(page, "remote", "free")
+    return page
   }
 
   it("The board works on Sentinel", async () => {
     const { name, sentinels } = await forThisTest(watched({ sentinels: 1 }))
-    await stopsACommand(`redis+sentinel://${addressesOf(sentinels)}/${name}`)
+    const url = `redis+sentinel://${addressesOf(sentinels)}/${name}`
+    await recordCronJob(url)
+    await shows(await stopsACommand(url), "yearly", "no tick yet")
   })
 
   it("The board works with TLS", async () => {

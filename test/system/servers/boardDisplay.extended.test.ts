@@ -4,11 +4,12 @@ import { Dlock, DlockPromise } from "effect-dlock"
 import * as Effect from "effect/Effect"
 import type { Locator, Page } from "playwright-core"
 import { onTestFinished } from "vitest"
+import { startProxy } from "../../support/proxy.js"
 import { startRedis } from "../../support/redisServer.js"
 import { waitFor } from "../../support/until.js"
 import { runCli, startCli } from "../cli/support.js"
 import { boardFixture } from "./boardFixture.js"
-import { keysOf, openDialog, rowOf, shows } from "./boardPage.js"
+import { keysOf, openDialog, rowOf, shows, untilRenewed } from "./boardPage.js"
 
 const { boardWith, hold, job, locks, namesOf, open, permit, run, server, startBoard, startBoardAt } =
   await boardFixture()
@@ -50,6 +51,7 @@ describe("what the board shows", () => {
       })
     const [doomed] = [[take("4s"), take("4s")], take("1m")]
     await shows(page, "pool", "3 of 4")
+    await untilRenewed(page, "pool", 2)
     for (const holder of doomed) holder.kill("SIGKILL")
     await page.getByText("1 held, 0 waiting, 2 lost").waitFor()
     await own.restart()
@@ -63,9 +65,30 @@ describe("what the board shows", () => {
     const doomed = startCli(server.url, ["run", "busy", ...flags, "--", "sh", "-c", "echo started; exec sleep 60"])
     await doomed.printed
     const page = await open((await startBoard("busy")).url)
+    await untilRenewed(page, "busy")
     doomed.kill("SIGKILL")
     await shows(page, "busy", new RegExp(`^lost .* ago by .* pid ${doomed.pid}$`))
     await page.getByText(/held, \d+ waiting, 1 lost/).waitFor()
+  })
+
+  it("60 ms from Redis, no job is lost that ends just before its `hold`, `extend` or unrenewed lease", async () => {
+    const proxy = await startProxy(server.port)
+    onTestFinished(proxy.close)
+    proxy.delay(30)
+    const page = await open((await startBoardAt(proxy.url, "near/")).url)
+    const jobs = Array.from({ length: 18 }, (_, i) => Effect.sleep(6_000 + 100 * i)).flatMap((work, i) => [
+      run(Dlock.singleton(`near/hold/${i}`, work, { ttl: 3_000, hold: 8_000 })),
+      run(Dlock.withLock(work, `near/unrenewed/${i}`, { ttl: 8_000, renew: false })),
+      run(
+        Dlock.lock(`near/extended/${i}`, { ttl: 4_000, renew: false }).pipe(
+          Effect.flatMap((lock) => Effect.delay(lock.extend(8_000), 2_000)),
+          Effect.andThen(work)
+        )
+      )
+    ])
+    await page.getByText("54 held").waitFor()
+    await Promise.all(jobs.map(({ ended }) => ended))
+    assert.match(await page.getByText(/^0 held/).innerText(), /, 0 lost,/)
   })
 
   /** The texts of a row while the page asks the board several times. */
@@ -225,7 +248,7 @@ describe("what the board must not hide", () => {
     job("use/c", "holder")
     const page = await open((await startBoard("use/")).url)
     await shows(page, "use/a", "holder").then(freed.stop)
-    run(Effect.andThen(Dlock.lock("use/b", { ttl: "3 seconds", renew: false }), Effect.never))
+    run(Effect.andThen(Dlock.lock("use/b", { ttl: "3 seconds", renew: false, lockDelay: "2 seconds" }), Effect.never))
     await Promise.all([
       shows(page, "use/a", "free"),
       shows(page, "use/b", /^lost/).then(() => shows(page, "use/b", "free"))
@@ -244,7 +267,7 @@ describe("what the board must not hide", () => {
     "A time of %i minutes is whole in each window",
     async (age, text) => {
       const page = await agedBoard(`aged/${age}`, age)
-      assert.strictEqual(await page.getByRole("cell").nth(2).textContent(), text)
+      assert.strictEqual(await page.getByRole("cell").nth(2).locator("div").textContent(), text)
       for (const width of [400, 760, 1100]) {
         await page.setViewportSize({ width, height: 600 })
         assert.isTrue(await isLegible(page.getByText(text), text), `${width} px`)
@@ -264,7 +287,7 @@ describe("what the board must not hide", () => {
 
   it("A long host name keeps its end, as a holder and after a loss", async () => {
     const { page } = await boardWith("pod", pod)
-    run(Effect.andThen(Dlock.lock("pod/lost", { metadata: pod, ttl: "3 seconds", renew: false }), Effect.never))
+    run(Effect.andThen(Dlock.lock("pod/lost", { metadata: pod, ttl: 3_000, renew: false, lockDelay: 2_000 }), Effect.never))
     await shows(page, "pod/lost", /^lost/).then(() => shows(page, "pod/lost", "free"))
     const names = await page.getByText(pod).all()
     assert.lengthOf(names, 2)

@@ -1,15 +1,17 @@
 /** A server, a client that holds locks, and a browser, for the tests of `dlock board`. */
 import { afterAll, assert } from "@effect/vitest"
 import type { Lock } from "effect-dlock"
-import { Dlock } from "effect-dlock"
+import { Dlock, Singleton } from "effect-dlock"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
+import * as Layer from "effect/Layer"
 import * as ManagedRuntime from "effect/ManagedRuntime"
 import * as Scope from "effect/Scope"
 import type { Page } from "playwright-core"
 import { onTestFinished } from "vitest"
 import { startRedis } from "../../support/redisServer.js"
+import { waitFor } from "../../support/until.js"
 import { startCli } from "../cli/support.js"
 import { shows } from "./boardPage.js"
 import { startBrowser } from "./chromium.js"
@@ -80,5 +82,12 @@ export const boardFixture = async () => {
     return { ...board, holder, page }
   }
 
-  return { server, locks, hold, run, job, permit, namesOf, startBoard, startBoardAt, open, boardWith }
+  /** Leaves the record of the cron job "yearly" in that Redis. */
+  const recordCronJob = async (url: string): Promise<void> => {
+    const cron = Singleton.cron("yearly", "0 0 1 1 *", Effect.void, { maxRun: "1 minute", recover: false })
+    const app = ManagedRuntime.make(Layer.provideMerge(cron, Dlock.layerRedis({ url })))
+    await waitFor(async () => (await app.runPromise(Singleton.listCrons)).length > 0).finally(() => app.dispose())
+  }
+
+  return { server, locks, recordCronJob, hold, run, job, permit, namesOf, startBoard, startBoardAt, open, boardWith }
 }

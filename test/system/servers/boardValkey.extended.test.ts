@@ -5,7 +5,7 @@ import { startRedis } from "../../support/redisServer.js"
 import { ensureTool } from "../../support/tools.js"
 import { startCli } from "../cli/support.js"
 import { boardFixture } from "./boardFixture.js"
-import { openDialog, press, says, shows } from "./boardPage.js"
+import { openDialog, press, says, shows, untilRenewed } from "./boardPage.js"
 
 const binary = ensureTool("valkey-server")
 
@@ -25,6 +25,7 @@ it("On Valkey, the board shows a holder and a waiter, passes the lock on, and no
   await says(page, "Asked 1 holder to stop.").then(() => press(page, "Close"))
   assert.strictEqual((await holder.ended).code, 76)
   await shows(page, "job", `pid ${waiter.pid}`)
+  await untilRenewed(page, "job")
   waiter.kill("SIGKILL")
   await shows(page, "job", new RegExp(`^lost .* ago by .* pid ${waiter.pid}$`))
 })
