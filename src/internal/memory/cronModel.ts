@@ -13,12 +13,13 @@ export const advance = (
   forgetOldest(records, isExpired)
   const found = records.get(key)
   const stored = found === undefined || isExpired(found) ? undefined : found
-  const pause = laterPause(stored?.pause, offer?.pause)
-  const answer = { now, record: stored?.record, isOffered: false, ...pause && { pause } }
-  if (offer === undefined || offer.record.tick > now + aheadMillisMax) return answer
+  if (offer === undefined || offer.record.tick > now + aheadMillisMax) {
+    return { now, record: stored?.record, isOffered: false, pause: stored?.pause }
+  }
   const record = further(stored?.record, offer.record) ?? offer.record
+  const pause = laterPause(stored?.pause, offer.pause)
   if (record !== stored?.record || pause !== stored.pause) {
     records.set(key, { record, pause, expiresAt: Math.max(offer.expiresAt, pause?.until ?? 0) })
   }
-  return { ...answer, record, isOffered: textOf(record) === textOf(offer.record) }
+  return { now, record, isOffered: textOf(record) === textOf(offer.record), pause }
 }

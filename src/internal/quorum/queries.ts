@@ -36,7 +36,8 @@ export const queryMajority = <A>(
 
 /**
  * R70 (cron records): any two majorities share a member, so the furthest answer includes every offer that counted. The
- * time is one that a majority has reached, so that a single fast clock starts no tick.
+ * time is one that a majority has reached, so that a single fast clock starts no tick. The same overlap shows the latest
+ * pause (R93, pauses).
  */
 export const advance = (members: Members, key: string, offer?: CronOffer): Effect.Effect<CronAnswer, BackendError> =>
   Effect.map(queryMajority(members, { key }, (store) => store.advance(key, offer)), (received) => {
@@ -45,7 +46,7 @@ export const advance = (members: Members, key: string, offer?: CronOffer): Effec
     const accepted = answers.filter(({ isOffered }) => isOffered).length >= members.majority ? offer?.record : undefined
     const record = answers.map(({ record }) => record).reduce(further, accepted)
     const pause = answers.map(({ pause }) => pause).reduce(laterPause)
-    return { now, record, isOffered: accepted !== undefined && record === accepted, ...pause && { pause } }
+    return { now, record, isOffered: accepted !== undefined && record === accepted, pause }
   })
 
 /** What each member reports about itself, or why it does not. */

@@ -12,7 +12,7 @@ MAX_AHEAD_MILLIS = 3600000
 ---@field pauseUntil string
 
 --- R70 (cron records): keeps the further of the stored record and the offered one, so a late copy changes nothing.
---- With an empty offer it only reads. It also keeps the later of two pauses, and the key outlasts that.
+--- With an empty offer it only reads. R93 (pauses): it also keeps the later of two pauses, and the key outlasts that.
 ---@param keys CronKeys
 ---@param offer string
 ---@param tick digits
