@@ -13,6 +13,7 @@ import type { Stores } from "../../../src/internal/port/stores.js"
 import type { CronContext } from "../../../src/Singleton.js"
 import type { Process } from "../process.js"
 import type { World } from "../world.js"
+import { hasPauses, PauseJudge } from "./pauses.js"
 import type { Profile } from "./profile.js"
 import { key } from "./profile.js"
 import type { Topology } from "./topologies.js"
@@ -30,6 +31,8 @@ interface Write {
   readonly isOffered: boolean
   /** Whether it reopens a tick while a call of `rerun` is waiting in its process. */
   readonly isForRerun: boolean
+  /** In a pause, a rerun also starts what is due, which looks like any other start. */
+  readonly mayBeRerun: boolean
 }
 
 export interface Run {
@@ -62,6 +65,7 @@ const firstSeries = "0 0"
 export class CronJudge {
   /** The first tick that came after the faults and has succeeded. */
   healedTick: number | undefined
+  readonly pauses: PauseJudge
   private readonly runs: Array<Run> = []
   private readonly writes: Array<Write> = []
   /** Also those whose answer has never come. */
@@ -80,14 +84,19 @@ export class CronJudge {
   /** By how much an edit has moved the ticks, the first tick that nobody was up for, and the first answer after it. */
   private edit: { readonly shift: number; readonly unserved: number; since?: number } | undefined
 
-  constructor(private readonly world: World, private readonly profile: Profile, private readonly topology: Topology) {}
+  constructor(private readonly world: World, private readonly profile: Profile, private readonly topology: Topology) {
+    this.pauses = new PauseJudge(world, () => Math.max(this.latest, topology.now()))
+  }
 
   get successes(): number {
     return this.runs.filter(({ events }) => events.includes("succeeded")).length
   }
 
   afterStep(): void {
+    const { period } = this.profile
+    const nextTick = this.latest - this.latest % period + period
     this.latest = Math.max(this.latest, this.topology.now())
+    if (this.latest >= nextTick) this.pauses.onTick()
     if (this.recordedAt === Infinity && this.topology.hasRecord()) this.recordedAt = this.latest
     if (this.healedAt === Infinity && this.world.isClosing) this.healedAt = this.latest
   }
@@ -99,15 +108,18 @@ export class CronJudge {
         const sentAt = this.world.now
         const isForRerun = offer?.record.state === "Running" && offer.record.isReopened === true &&
           this.rerunning.includes(process)
+        const mayBeRerun = hasPauses(this.world.seed) && this.rerunning.includes(process)
         if (offer !== undefined) this.offers.push({ record: offer.record, isForRerun })
         const answered = Effect.tapError(store.advance(key, offer), ({ outcome }) =>
           Effect.sync(() =>
             offer && outcome === "Unknown" && this.mayBeStoredSince.getOrInsert(offer.record, sentAt)
           ))
         return Effect.map(answered, (answer) => {
-          const times = { sentAt, answeredAt: this.world.now, storeTime: answer.now, isForRerun }
+          const times = { sentAt, answeredAt: this.world.now, storeTime: answer.now, isForRerun, mayBeRerun }
           if (this.edit !== undefined) this.edit.since ??= answer.now
           if (offer !== undefined) {
+            const isPaused = answer.now < (answer.pause?.until ?? 0)
+            if (isPaused && offer.record.state === "Running") this.world.count("starts that meet a pause")
             this.writes.push({ process, record: offer.record, isOffered: answer.isOffered, ...times })
           }
           return answer
@@ -123,9 +135,16 @@ export class CronJudge {
 
   /** A restart after a loss is stored twice. The first write is its start. */
   private isSecondWrite(process: Process, { attempt, fence, isReopened, state, tick }: CronRecord): boolean {
-    const first = this.writes.findLast((write) => write.process === process && write.record.state === "Running")?.record
+    const first = this.startOf(process, fence)?.record
     return state === "Running" && isReopened === true && first?.tick === tick && first.attempt === attempt &&
-      first.fence === fence && !first.isReopened
+      !first.isReopened
+  }
+
+  /** By its fence, because the answer to a start under an earlier lock of the process can come later. */
+  private startOf(process: Process, fence: number): Write | undefined {
+    return this.writes.findLast(({ process: writer, record }) =>
+      writer === process && record.state === "Running" && record.fence === fence
+    )
   }
 
   watchRerun(process: Process, rerun: Effect.Effect<boolean, unknown>): Effect.Effect<void> {
@@ -143,7 +162,7 @@ export class CronJudge {
   onStart(process: Process, { attempt, fencingToken: fence, scheduledAt }: CronContext, lease: LiveLease): Run {
     const { profile: { options, period }, world } = this
     const tick = scheduledAt.getTime()
-    const start = this.writes.findLast((write) => write.process === process && write.record.state === "Running")
+    const start = this.startOf(process, fence)
     const claimedAt = start ? this.mayBeStoredSince.get(start.record) ?? start.sentAt : world.now
     const times = { startedAt: process.now(), claimedAt, calledAt: world.now, releasedAt: Infinity }
     const run: Run = { process, lease, tick, attempt, fence, start, events: [], hasExited: false, ...times }
@@ -154,13 +173,14 @@ export class CronJudge {
     const isTick = tick % period === 0 || tick % period === this.edit?.shift
     if (!isTick || tick > this.latest) world.violate("only a tick that has come starts", name)
     if (this.admittedAt.get(process) !== world.now) world.violate("a run begins when it is admitted", name)
-    if (start?.record.tick !== tick || start.record.fence !== fence) world.violate("a run has a stored start", name)
+    if (start?.record.tick !== tick) world.violate("a run has a stored start", name)
     else if (start.storeTime > tick + options.maxDelay) {
-      if (start.isForRerun) world.count("reruns after maxDelay")
+      if (start.isForRerun || start.mayBeRerun) world.count("reruns after maxDelay")
       else world.violate("only a rerun starts later than maxDelay", name)
     } else if (!options.recover && start.record.attempt > 1 && !start.record.isReopened) {
       world.count("runs of a tick that stayed due")
     }
+    if (start !== undefined) this.pauses.onStart(name, start.record, start.mayBeRerun)
     if (attempt > 1 && !options.recover && !start?.record.isReopened) {
       world.violate("without recover, a job sees the first attempt", name)
     }

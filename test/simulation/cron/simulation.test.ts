@@ -1,6 +1,7 @@
 import { assert, describe, it } from "@effect/vitest"
 import { setImmediate } from "node:timers/promises"
 import { report } from "../simulation.js"
+import { hasPauses } from "./pauses.js"
 import { run } from "./simulation.js"
 
 const seeds = 50
@@ -20,19 +21,39 @@ const events = [
   "logged: missed a tick by more than `maxDelay`"
 ]
 
+const pauseEvents = [
+  "ticks in a pause",
+  "starts that meet a pause",
+  "starts that `pause` has returned as running",
+  "reruns in a pause",
+  "resumes",
+  "pauses and resumes that fail"
+]
+
+const upTo = (last: number) => Array.from({ length: last }, (_, i) => i + 1)
+
+/** Fails at the first violation. */
+const missingIn = async (seeds: ReadonlyArray<number>, expected: ReadonlyArray<string>) => {
+  const seen = new Set<string>()
+  for (const seed of seeds) {
+    const outcome = run(seed)
+    if (outcome.violation) assert.fail(report(outcome, " --cron"))
+    for (const what of outcome.counts.keys()) seen.add(what)
+    await setImmediate()
+  }
+  return expected.filter((what) => !seen.has(what))
+}
+
 describe("a simulated cron job", () => {
   it(
     "R71, R72: Each tick is done or reported, and starts no more often than allowed, whatever goes wrong",
-    async () => {
-      const seen = new Set<string>()
-      for (let seed = 1; seed <= seeds; seed++) {
-        const outcome = run(seed)
-        if (outcome.violation) assert.fail(report(outcome, " --cron"))
-        for (const what of outcome.counts.keys()) seen.add(what)
-        await setImmediate()
-      }
-      assert.deepStrictEqual(events.filter((what) => !seen.has(what)), [])
-    },
+    async () => assert.deepStrictEqual(await missingIn(upTo(seeds), events), []),
+    120_000
+  )
+
+  it(
+    "G122, R93: No tick starts in a pause, unless `pause` has returned it as running",
+    async () => assert.deepStrictEqual(await missingIn(upTo(3 * seeds).filter(hasPauses), pauseEvents), []),
     120_000
   )
 

@@ -1,7 +1,7 @@
 /**
  * Simulates processes that share one cron job, on a server or a quorum with faults, while an operator deploys,
- * releases its lock and reruns it. Then the faults end, and a tick must succeed. In some worlds, a sick host then joins.
- * At the end the fleet scales to zero, and returns with an edited schedule. The seed determines the whole run.
+ * releases its lock, pauses it and reruns it. Then the faults end, and a tick must succeed. In some worlds, a sick host
+ * then joins. At the end the fleet scales to zero, and returns with an edited schedule. The seed determines the run.
  */
 import * as Edition from "#edition"
 import * as TestEdition from "#test-edition"
@@ -10,6 +10,7 @@ import * as Fiber from "effect/Fiber"
 import { revoke } from "../../../src/internal/api/operations.js"
 import type { Admit } from "../../../src/internal/cron/admission.js"
 import { define } from "../../../src/internal/cron/definition.js"
+import { pause, resume } from "../../../src/internal/cron/pause.js"
 import type { Rerun } from "../../../src/internal/cron/rerun.js"
 import { startSchedule } from "../../../src/internal/cron/scheduler.js"
 import type { Stores } from "../../../src/internal/port/stores.js"
@@ -22,6 +23,7 @@ import type { Outcome } from "../simulation.js"
 import { World } from "../world.js"
 import { jobOf } from "./job.js"
 import { CronJudge } from "./judge.js"
+import { hasPauses } from "./pauses.js"
 import type { Profile } from "./profile.js"
 import { key, profileOf, withLateFailures } from "./profile.js"
 import type { Fleet, Topology } from "./topologies.js"
@@ -75,7 +77,7 @@ class Simulation implements Fleet {
     world.log(process.name, () => "starts")
     const watch = (store: Stores) => {
       stores.set(process, store)
-      return this.delayingFailures(judge.watch(process, this.delayed(store, process)))
+      return this.delayingFailures(judge.watch(process, this.racingPauses(this.delayed(store, process))))
     }
     const aim = Effect.sync(() => this.aimAt(process))
     const admit = this.admitIn(process)
@@ -146,6 +148,35 @@ class Simulation implements Fleet {
         return Effect.andThen(loseLock, Effect.delay(send, random.between(1_000, 5_000)))
       })
     return { ...store, advance }
+  }
+
+  /** A random pause would seldom be stored just before or just after a start. */
+  private racingPauses(store: Stores): Stores {
+    const { world, world: { random } } = this
+    if (!hasPauses(world.seed)) return store
+    const advance: Stores["advance"] = (key, offer) =>
+      Effect.suspend(() => {
+        const send = Effect.suspend(() => store.advance(key, offer))
+        if (offer?.record.state !== "Running" || world.isClosing || !random.chance(0.3)) return send
+        this.pauseAfter(0)
+        const slowly = () => Effect.sleep(random.between(0, 6 * world.latencyMillisMax))
+        return Effect.tap(Effect.andThen(slowly(), send), slowly)
+      })
+    return { ...store, advance }
+  }
+
+  /** Any process pauses the job. Each pause is short enough to end while the world heals. */
+  private pauseAfter(millis: number): void {
+    const { judge, world, world: { random } } = this
+    const callAfter = (millis: number, call: (store: Stores) => Parameters<typeof judge.pauses.watch>[0]) =>
+      world.after(millis, () => {
+        if (world.isClosing || this.serving.length === 0) return
+        const [process, store] = random.pick(this.serving)
+        process.arrive(() => process.run(judge.pauses.watch(call(this.delayed(store, process)))))
+      })
+    const duration = random.pick([1_500, 6_000, 15_000])
+    callAfter(millis, (store) => pause(store, key, duration))
+    if (random.chance(0.6)) callAfter(millis + random.between(0, 8_000), (store) => resume(store, key))
   }
 
   /** Stands for the other jobs of a busy process. */
@@ -254,6 +285,7 @@ class Simulation implements Fleet {
     for (let i = world.random.index(processesMax); i >= 0; i--) this.start()
     topology.unleash(world.random.chance(0.3) ? [] : lossyFaults)
     this.operate()
+    if (hasPauses(world.seed)) this.pauseAfter(world.random.between(0, faultsMillis / 2))
     this.go(faultsMillis)
 
     world.isClosing = true
