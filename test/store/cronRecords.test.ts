@@ -4,6 +4,7 @@ import { assert, describe, it } from "@effect/vitest"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import { randomUUID } from "node:crypto"
+import { pause, resume } from "../../src/internal/cron/pause.js"
 import * as Memory from "../../src/internal/memory/memoryStore.js"
 import * as QuorumStore from "../../src/internal/quorum/quorumStore.js"
 import * as ConfirmedStore from "../../src/internal/redis/leases/replicas.js"
@@ -48,6 +49,16 @@ describe("on Redis", () => {
       yield* Effect.promise(() => client.config("SET", "maxmemory", 1))
       assert.isTrue((yield* store.advance("k", offerOf({ state: "Succeeded" }))).isOffered)
     }))
+
+  it.live("R93: A full Redis still pauses and resumes a job", () =>
+    Effect.gen(function*() {
+      const { client, store } = yield* connectRedis((yield* redisWith()).url)
+      yield* store.advance("k", offerOf())
+      yield* Effect.promise(() => client.config("SET", "maxmemory", 1))
+      assert.isDefined((yield* pause(store, "k", "1 hour")).pausedUntil)
+      assert.isTrue(yield* resume(store, "k"))
+      assert.isFalse(yield* resume(store, "k"))
+    }))
 })
 
 const inMemoryAt = (now: number) =>
@@ -64,6 +75,15 @@ it.effect("R49, R70: With `replicas`, each copy of a write needs their confirmat
       assert.strictEqual((yield* Effect.flip(store.advance("k", offerOf()))).reason, "Unconfirmed")
     }
     assert.isDefined((yield* store.advance("k")).record)
+  }))
+
+it.effect("R49, R93: With `replicas`, a pause needs their confirmation even if the record has moved on", () =>
+  Effect.gen(function*() {
+    const primary = yield* inMemoryAt(0)
+    const store = ConfirmedStore.make(primary, { confirm: () => storeError("Unconfirmed") }, ({ key }) => key)
+    yield* primary.advance("k", offerOf({ state: "Succeeded" }))
+    const { reason } = yield* Effect.flip(store.advance("k", { ...offerOf(), pause: { order: 1, until: 1 } }))
+    assert.strictEqual(reason, "Unconfirmed")
   }))
 
 it.live("R70: A quorum has the furthest record and the time of a majority, and an offer counts on a majority", () =>

@@ -77,6 +77,8 @@ export const useEverything = Effect.gen(function*() {
   yield* Fiber.join(next)
   const hasTicked = yield* Latch.make()
   yield* Effect.provide(hasTicked.await, Singleton.cron("scheduled", "* * * * * *", hasTicked.open, plainCron))
+  assert.isDefined((yield* Singleton.pause("scheduled", "1 hour")).pausedUntil)
+  assert.isTrue(yield* Singleton.resume("scheduled"))
 })
 
 /** The refusals in a server's ACL log. Refused `CLIENT` commands are acceptable and left out. */

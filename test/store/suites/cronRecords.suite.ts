@@ -70,4 +70,54 @@ export const cronRecords = ({ elapse, make, theorem }: Backend): void => {
       yield* elapse(pastShort)
       assert.isUndefined((yield* a.store.advance(key)).record)
     }))
+
+  theorem(
+    "R93: The later pause stays, in whatever order and however often the offers arrive",
+    () =>
+      Effect.gen(function*() {
+        const { a, b, key } = yield* world(make)
+        const pauses = [
+          { order: 9, until: 2 ** 44 },
+          { order: 10, until: 0 },
+          // Of concurrent calls with one order, all servers must keep the same.
+          { order: 10, until: 2 ** 43 },
+          { order: 11, until: 2 ** 42 }
+        ]
+        assert.isUndefined((yield* a.store.advance(key, offerOf())).pause)
+        for (const [i, pause] of pauses.entries()) {
+          for (const again of [pause, ...pauses.slice(0, i + 1)]) {
+            assert.deepStrictEqual((yield* a.store.advance(key, { ...offerOf(), pause: again })).pause, pause)
+          }
+          assert.deepStrictEqual((yield* b.store.advance(key)).pause, pause)
+        }
+      })
+  )
+
+  theorem(
+    "R93: A pause and a start each leave the other, and the later one's answer shows both",
+    () =>
+      Effect.gen(function*() {
+        const { a, key } = yield* world(make)
+        const pause = { order: 1, until: 2 ** 44 }
+        const next = offerOf({ tick: 20_000 })
+        yield* a.store.advance(key, offerOf({ tick: 10_000 }))
+        assert.deepInclude(yield* a.store.advance(key, { ...offerOf(), pause }), {
+          record: offerOf({ tick: 10_000 }).record,
+          isOffered: false,
+          pause
+        })
+        assert.deepInclude(yield* a.store.advance(key, next), { record: next.record, isOffered: true, pause })
+      })
+  )
+
+  theorem("R93: A later write does not make the record expire before its pause ends", () =>
+    Effect.gen(function*() {
+      const { a, key } = yield* world(make)
+      const pause = { order: 1, until: 2 ** 44 }
+      const { now } = yield* a.store.advance(key, { ...offerOf(), pause })
+      const end = offerOf({ state: "Succeeded" }, now + short)
+      yield* a.store.advance(key, end)
+      yield* elapse(pastShort)
+      assert.deepInclude(yield* a.store.advance(key), { record: end.record, pause })
+    }))
 }

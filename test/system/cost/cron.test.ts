@@ -5,6 +5,7 @@ import * as Layer from "effect/Layer"
 import { Dlock, Singleton } from "../../../src/index.js"
 import { connectRedis } from "../../store/backends.js"
 import { offerOf } from "../../store/suites/cronRecords.suite.js"
+import { dueTick } from "../../support/dueTick.js"
 import { plainCron } from "../../support/plainCron.js"
 import { redis } from "../../support/redisServer.js"
 import { scriptsRun } from "../../support/scripts.js"
@@ -46,4 +47,29 @@ it.live("With 50 instances and 20 jobs, each costs three scripts a tick, and two
     assert.sameMembers(done, keys)
     assert.isAbove(each, 1)
     assert.isAtMost(each, 3 + 2 * runSeconds / 5)
+  }))
+
+it.live("R93: A job that is never paused spends no command on pauses, and stores no field for them", () =>
+  Effect.gen(function*() {
+    const server = yield* redis
+    const { client } = yield* connectRedis(server.url)
+    const record = "dlock:lock:{k}:cron"
+    const expression = yield* dueTick(server, "k")
+    const monitor = yield* Effect.acquireRelease(
+      Effect.promise(() => client.monitor()),
+      (monitor) => Effect.sync(() => monitor.disconnect())
+    )
+    const commands: Array<string> = []
+    monitor.on("monitor", (_: string, [command = "", key]: ReadonlyArray<string>, source: string) => {
+      if (key === record && (source === "lua" || command === "hkeys")) commands.push(command)
+    })
+    yield* Effect.provide(
+      until(() => client.hget(record, "record"), (text) => /"state":"Succeeded"/.test(text ?? "")),
+      Layer.provide(Singleton.cron("k", expression, Effect.void, plainCron), Dlock.layerRedis({ url: server.url }))
+    )
+    assert.sameMembers(yield* Effect.promise(() => client.hkeys(record)), ["record", "tick", "step", "at"])
+    yield* until(() => commands.includes("hkeys"))
+    // Two reads, the start and the end. The read that follows races with the shutdown.
+    const write = "HMGET HDEL HSET PEXPIREAT"
+    assert.match(commands.join(" "), new RegExp(`^HMGET HMGET ${write} ${write}( HMGET)? hkeys$`))
   }))

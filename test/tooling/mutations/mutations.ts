@@ -495,6 +495,17 @@ export const mutations: ReadonlyArray<Mutation> = [
     find: "const admitted = this.admissible(flight.callers.keys())",
     replace: "const admitted = this.admissible(flight.callers.keys())\n    this.add(admitted)"
   },
+  ...inFile("cron/advance.lua", [
+    ["a late request undoes a later pause", "R93", "pauseOrder - order > 0 or", "pauseOrder + 0 > 0 or"],
+    ["a record expires during its pause", "R93", "if ends - expiresAt > 0 then", "if false then"]
+  ]),
+  {
+    name: "a start ignores the pause in its answer",
+    rule: "R93",
+    file: "src/internal/cron/scheduler.ts",
+    find: "answer.pausedUntil !== undefined",
+    replace: "false"
+  },
   {
     name: "the error of a disposer hides an outage",
     rule: "R72",
