@@ -29,7 +29,9 @@ const input = {
     Flag.withDefault(0)
   ),
   release: Flag.Boolean("release").pipe(
-    Flag.withDescription("Add buttons that release a lock or cancel a shared job. The address of the page then contains a token"),
+    Flag.withDescription(
+      "Add buttons that release a lock or cancel a shared job. The address of the page then contains a token"
+    ),
     Flag.withDefault(false)
   )
 }

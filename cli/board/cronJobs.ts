@@ -83,7 +83,10 @@ export class CronJobs {
         Effect.map((seen) =>
           seen.record ? [describe({ record: seen.record, status: statusOf(key, seen.record, seen) })] : []
         ),
-        Effect.catchIf(({ reason }) => reason === "Refused", (error) => Effect.succeed([describeUnreadable(key, error)]))
+        Effect.catchIf(
+          ({ reason }) => reason === "Refused",
+          (error) => Effect.succeed([describeUnreadable(key, error)])
+        )
       )
     const jobs = yield* Effect.forEach(this.keys, readOne, { concurrency: listReadsMax })
     return jobs.flat().sort((one, other) => rankOf(one) - rankOf(other))

@@ -66,7 +66,11 @@ export class Poller {
     const startedAt = yield* Clock.currentTimeMillis
     const hadLostContact = this.hasLostContact || this.problem !== undefined
     this.hasLostContact = false
-    const reads = { seen: Stream.runCollect(Dlock.list(this.options)), cronJobs: this.cronJobs.read, notice: graceNotice }
+    const reads = {
+      seen: Stream.runCollect(Dlock.list(this.options)),
+      cronJobs: this.cronJobs.read,
+      notice: graceNotice
+    }
     const { cronJobs, notice, seen } = yield* Effect.all(reads, { concurrency: "unbounded" }).pipe(
       Effect.tapError((error) => Effect.sync(() => this.problem = formatError(error)))
     )

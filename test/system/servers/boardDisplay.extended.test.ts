@@ -287,7 +287,12 @@ describe("what the board must not hide", () => {
 
   it("A long host name keeps its end, as a holder and after a loss", async () => {
     const { page } = await boardWith("pod", pod)
-    run(Effect.andThen(Dlock.lock("pod/lost", { metadata: pod, ttl: 3_000, renew: false, lockDelay: 2_000 }), Effect.never))
+    run(
+      Effect.andThen(
+        Dlock.lock("pod/lost", { metadata: pod, ttl: 3_000, renew: false, lockDelay: 2_000 }),
+        Effect.never
+      )
+    )
     await shows(page, "pod/lost", /^lost/).then(() => shows(page, "pod/lost", "free"))
     const names = await page.getByText(pod).all()
     assert.lengthOf(names, 2)
