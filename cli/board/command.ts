@@ -47,7 +47,7 @@ export const board = Command.make("board", input, ({ port, release, ...options }
   Effect.gen(function*() {
     const { json } = yield* dlock
     const subject = yield* subjectOf(options)
-    const describeEmpty = describeEmptyList(options)
+    const describeEmpty = describeEmptyList(options, true)
     const context = yield* Effect.context<Dlock | Effect.Services<typeof describeEmpty>>()
     const poller = new Poller(options, Effect.provide(describeEmpty, context))
     const { client } = yield* RedisLayer.Redis

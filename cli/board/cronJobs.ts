@@ -6,7 +6,6 @@ import type { CronRecord } from "../../src/internal/cron/access.js"
 import { cronsOf } from "../../src/internal/cron/access.js"
 import type { Listed } from "../../src/internal/cron/listing.js"
 import { statusOf } from "../../src/internal/cron/listing.js"
-import { listReadsMax } from "../../src/internal/timing/limits.js"
 import { escaped } from "../../src/internal/util/listed.js"
 import { dueFootnote, nextTickOf, resultOf } from "../shared/cronView.js"
 import { causeOf } from "../shared/errors.js"
@@ -18,6 +17,9 @@ const maxSearchPauseMillis = 120_000
 
 /** The pause after a search is this many times its duration, so searches add little to the load of the polls. */
 const searchPauseFactor = 10
+
+/** A poll reads only this many known jobs again, so that many jobs neither slow it down nor keep Redis busy. */
+const jobsPerPoll = 100
 
 const failures: ReadonlySet<CronRecord["state"]> = new Set(["Failed", "TimedOut", "Unfinished", "Missed"])
 
@@ -54,6 +56,8 @@ const rankOf = ({ footnote, hasFailed, isPaused }: CronJob): number =>
 
 export class CronJobs {
   private keys: ReadonlyArray<string> = []
+  /** The latest reading of each key, the oldest first. It is empty if the record is gone. */
+  private readonly readings = new Map<string, ReadonlyArray<CronJob>>()
   private pauseMillis = minSearchPauseMillis
 
   constructor(private readonly options: Dlock.ListOptions) {}
@@ -65,6 +69,7 @@ export class CronJobs {
     const crons = yield* cronsOf(yield* Dlock.Dlock)
     const startedAt = yield* Clock.currentTimeMillis
     this.keys = (yield* crons.keys).filter((key) => key.startsWith(startsWith))
+    for (const key of new Set(this.readings.keys()).difference(new Set(this.keys))) this.readings.delete(key)
     const tookMillis = (yield* Clock.currentTimeMillis) - startedAt
     this.pauseMillis = Math.min(Math.max(minSearchPauseMillis, searchPauseFactor * tookMillis), maxSearchPauseMillis)
   })
@@ -88,7 +93,14 @@ export class CronJobs {
           (error) => Effect.succeed([describeUnreadable(key, error)])
         )
       )
-    const jobs = yield* Effect.forEach(this.keys, readOne, { concurrency: listReadsMax })
-    return jobs.flat().sort((one, other) => rankOf(one) - rankOf(other))
+    const { keys, readings } = this
+    const due = [...keys.filter((key) => !readings.has(key)), ...readings.keys().take(jobsPerPoll)]
+    const update = (key: string) =>
+      Effect.map(readOne(key), (reading) => {
+        readings.delete(key)
+        readings.set(key, reading)
+      })
+    yield* Effect.forEach(due, update, { concurrency: jobsPerPoll, discard: true })
+    return keys.flatMap((key) => readings.get(key) ?? []).sort((one, other) => rankOf(one) - rankOf(other))
   })
 }

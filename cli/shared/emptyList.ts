@@ -14,7 +14,7 @@ const describePrefix = ({ keyPrefix, prefix }: Place): string => {
 }
 
 /** Says where it has looked, and which other prefixes have locks. It scans for those for up to three seconds. */
-export const describeEmptyList = ({ kinds = [], startsWith = "" }: Dlock.ListOptions) =>
+export const describeEmptyList = ({ kinds = [], startsWith = "" }: Dlock.ListOptions, hasCronJobs = false) =>
   Effect.gen(function*() {
     const [{ prefix }, places] = [yield* dlock, yield* findPrefixes]
     const others = places.filter((place) => place.prefix !== prefix || place.keyPrefix !== undefined).map(
@@ -23,6 +23,8 @@ export const describeEmptyList = ({ kinds = [], startsWith = "" }: Dlock.ListOpt
     const advice = others.length === 0 ? "" : ` This database has locks under ${others.slice(0, 10).join(", ")}.`
     const what = startsWith === "" ? "nothing" : `no key that starts with "${escaped(startsWith)}"`
     const ofKind = kinds.length === 1 ? ` with --kind ${kinds[0]}` : ""
-    const scope = " It lists only keys that are held or waited for, and no cached results or idle cron jobs."
+    const scope = hasCronJobs
+      ? " It lists cron jobs and keys that are held or waited for, but no cached results."
+      : " It lists only keys that are held or waited for, and no cached results or idle cron jobs."
     return `Found ${what}${ofKind} ${yield* whereLooked}.${scope}${advice}`
   })

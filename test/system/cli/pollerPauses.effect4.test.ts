@@ -56,3 +56,19 @@ it.effect("The board reads locks, cron jobs and servers concurrently, and search
     yield* TestClock.adjust(12_000)
     assert.deepStrictEqual(calls, { searches: 3, reads: 24 })
   }).pipe(Effect.provide(Dlock.layerMemory)))
+
+it.effect("With many cron jobs, the first poll reads all of them, and each later one the next 100", () =>
+  Effect.gen(function*() {
+    const dlock = yield* Dlock.Dlock
+    const real = yield* cronsOf(dlock)
+    const keys = Array.from({ length: 250 }, (_, i) => `job ${i}`)
+    const read: Array<string> = []
+    const inspect = (key: string) => Effect.andThen(Effect.sync(() => read.push(key)), real.inspect(key))
+    const many = { ...dlock, [crons]: { ...real, keys: Effect.succeed(keys), inspect } }
+    const { cronJobs } = new Poller({}, Effect.succeed("empty"))
+    const readOnce = Effect.map(cronJobs.read, () => read.splice(0))
+    const polls = Effect.andThen(cronJobs.search, Effect.replicateEffect(readOnce, 4))
+    const [first = [], ...later] = yield* Effect.provideService(polls, Dlock.Dlock, many)
+    assert.deepStrictEqual([first.length, ...later.map(({ length }) => length)], [250, 100, 100, 100])
+    assert.strictEqual(new Set(later.flat()).size, 250)
+  }).pipe(Effect.provide(Dlock.layerMemory)))
