@@ -230,8 +230,10 @@ describe("the documents", () => {
     `import { charge } from "./shop.js"`
   ])("That check refuses `%s`", (code) => assert.lengthOf(needsCompiler(code), 1))
 
-  it("All links lead to a file or a heading", () => {
-    assert.deepStrictEqual(brokenLinks({ ...documents, ...read(["scripts/README.md", "test/README.md"]) }), [])
+  it("All links lead to a file or a heading, also those in doc comments", () => {
+    const comments = Object.entries(sources).map(([file, text]) => [file, text.replaceAll(/^(?! *\/?\*).*/gm, "")])
+    const readmes = read(["bench/README.md", "bench/RESULTS.md", "scripts/README.md", "test/README.md"])
+    assert.deepStrictEqual(brokenLinks({ ...documents, ...readmes, ...Object.fromEntries(comments) }), [])
   })
 
   it("All files and functions that the documents name exist", () => {

@@ -37,7 +37,10 @@ const cases: Readonly<Record<string, ReadonlyArray<Case | string>>> = {
     { prints: /^calling the API\n$/ },
     { ...shutDown, prints: /report for/ }
   ],
-  "docs/setup.md": [{ prints: /working/ }, { prints: /^working\n$/ }],
+  "docs/setup.md": [{ prints: /working/ }, { prints: /^working\n$/ }, {
+    caller: "await Effect.runPromise(Effect.scoped(Layer.build(listing.App)))",
+    prints: /^.*closing cron jobs\n.*closing server\n.*closing database\n$/
+  }],
   "docs/web-servers.md": [{ caller: run("charge"), prints: /charging/ }],
   "docs/frameworks.md": [{
     caller: `await listing.locks.withLock("k", () => console.log("working"))\nawait listing.locks.close()`,
@@ -61,7 +64,7 @@ const cases: Readonly<Record<string, ReadonlyArray<Case | string>>> = {
     { prints: /^$/, requests: [1, 2, 3, 4, 5].map((n) => `GET /rates.example/${n}`) }
   ],
   "docs/shared-results.md": [{ prints: /^.*loading\n$/ }, { prints: /^$/, requests: ["GET /shop.example/prices/pro"] }],
-  "docs/streams.md": ["recipes/answers.effect4.test.ts runs the file of this listing"],
+  "docs/streams.md": [{ prints: /^received Hello\nreceived world\n$/ }, { prints: /^received Hello\nreceived world\n$/ }],
   "docs/cron.md": [
     { ...interrupted, prints: /report for/ },
     { ...shutDown, prints: /report: \{ answer: 42 \}/, requests: [expect.stringContaining("GET /shop.example/sales/")] }
@@ -82,7 +85,7 @@ const cases: Readonly<Record<string, ReadonlyArray<Case | string>>> = {
   "docs/errors.md": [{ caller: run("report"), prints: /reporting/ }, {
     caller: call("report"),
     prints: /^reporting\n$/
-  }]
+  }, { prints: /^.*skipped\n$/ }]
 }
 
 const programs = Object.entries(cases).flatMap(([page, all]) =>
@@ -132,7 +135,7 @@ describe("No listing gives up mutual exclusion to end a wait", () => {
     "The first listings of %s set `wait`, and no `maxHold`",
     (page) => {
       for (const code of listingsOf(page).slice(0, cases[page]!.length)) {
-        const canWait = !/locks\.(fanout|fanoutStream|cron)\(/.test(code) // these have no such option
+        const canWait = !/locks\.(fanout|fanoutStream|cron)\(|Layer\.launch/.test(code) // these acquire no lock
         expect([/\bwait: /.test(code), hasMaxHold(code)], code).toEqual([canWait, false])
       }
     }

@@ -26,6 +26,7 @@ const withAddresses = (code: string): string =>
 
 const imports = `import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
+import * as Layer from "effect/Layer"
 import { Dlock, DlockPromise } from "effect-dlock"
 import { once } from "node:events"
 const url = process.env.REDIS_URL`

@@ -1,4 +1,4 @@
-/** The advice of docs/locks.md on synchronous steps, with Effect and in shared jobs. */
+/** The advice of docs/locks-in-depth.md on synchronous steps, with Effect and in shared jobs. */
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { randomUUID } from "node:crypto"

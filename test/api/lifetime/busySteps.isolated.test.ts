@@ -1,4 +1,4 @@
-/** A pitfall of docs/locks.md, and its remedy: steps that do no asynchronous I/O, and together outlast the ttl. */
+/** A pitfall of docs/locks-in-depth.md, and its remedy: steps that do no asynchronous I/O, and together outlast the ttl. */
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { randomUUID } from "node:crypto"

@@ -1,4 +1,4 @@
-/** What "Jobs that hang" in docs/locks.md says of two promise jobs that nest two locks in opposite order. */
+/** What "Deadlocks" in docs/locks-in-depth.md says of two promise jobs that nest two locks in opposite order. */
 import { assert, it } from "@effect/vitest"
 import type { DlockPromise } from "../../../src/index.js"
 import { World } from "./search.js"

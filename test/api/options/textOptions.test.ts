@@ -29,7 +29,7 @@ test("A lock with a `ttl` of \"1m30s\" and `renew: \"false\"` is free after 90 s
     assert.closeTo(yield* b.dlock.withLock(now, "k"), 0.99 * 90_000, 10)
   }).pipe(TestEdition.silent))
 
-it.live("A `ttl` can come from `Config.String`, as in docs/setup.md", () => {
+it.live("A `ttl` can come from `Config.String`, as in docs/setup-in-depth.md", () => {
   const ttl = Config.String("LOCK_TTL") as Config.Config<Dlock.Options["ttl"]>
   return Effect.flatMap(Dlock.lock(randomUUID()), (lock) => lock.remaining).pipe(
     Effect.map((remaining) => assert.closeTo(Duration.toMinutes(remaining), 90, 2)),

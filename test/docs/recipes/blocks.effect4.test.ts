@@ -70,7 +70,7 @@ for (const page of pages) {
           await setTimeout(runMillis)
           await value()
         } else if (typeof value === "function" && code.includes("(locks: DlockPromise.Instance")) {
-          if (name === "rerunAndWait") continue // it needs a failed job, which cronRerun.effect4.test.ts gives it
+          if (["rerunAndWait", "whilePaused"].includes(name)) continue // cronRerun.effect4.test.ts gives them a job
           await using locks = DlockPromise.make(sharedRedis())
           await value(locks)
         } else if (Effect.isEffect(value)) {

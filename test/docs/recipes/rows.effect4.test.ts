@@ -1,4 +1,4 @@
-/** What docs/shared-results.md says about the rows and models of real database libraries. */
+/** What docs/shared-results-in-depth.md says about the rows and models of real database libraries. */
 import { Dlock, DlockPromise } from "effect-dlock"
 import assert from "node:assert/strict"
 import { randomUUID } from "node:crypto"
@@ -30,7 +30,7 @@ it("Rows of Drizzle on Postgres reach another instance unchanged", async ({ onTe
   assert.equal(await memberSince(second, users.find, 3), undefined)
 })
 
-const manual = fs.readFileSync(new URL("../../../docs/shared-results.md", import.meta.url), "utf8")
+const manual = fs.readFileSync(new URL("../../../docs/shared-results-in-depth.md", import.meta.url), "utf8")
 const _id = "0123456789abcdef01234567"
 
 it.each([

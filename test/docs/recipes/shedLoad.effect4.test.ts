@@ -1,4 +1,4 @@
-/** The listing of "Overload" in docs/locks.md. */
+/** The listing of "Overload" in docs/locks-in-depth.md. */
 import { expect } from "vitest"
 import { Overloaded, withLockOrShed } from "../../../examples/shedLoad.js"
 import { rejectionOf, test } from "../../api/promise/support.js"

@@ -1,4 +1,4 @@
-/** How docs/setup.md lets an Effect job ask for a shutdown: each kind of job runs once, and its layer closes. */
+/** How docs/setup-in-depth.md lets an Effect job ask for a shutdown: each kind of job runs once, and its layer closes. */
 import * as TestEdition from "#test-edition"
 import { assert, describe } from "@effect/vitest"
 import * as Deferred from "effect/Deferred"

@@ -116,8 +116,9 @@ it("The record has the expression as it was typed, so that all releases see the 
 })
 
 it("The expressions in the manual are valid", () => {
-  const page = fs.readFileSync(new URL("../../../../docs/cron.md", import.meta.url), "utf8")
-  const expressions = page.match(/(?<=`)(@[a-z]+|[\d*][^` ]*( [^` ]+){4,5})(?=`)/g) ?? []
+  const read = (page: string) => fs.readFileSync(new URL(`../../../../docs/${page}.md`, import.meta.url), "utf8")
+  const pages = read("cron") + read("cron-in-depth")
+  const expressions = pages.match(/(?<=`)(@[a-z]+|[\d*][^` ]*( [^` ]+){4,5})(?=`)/g) ?? []
   assert.isAbove(expressions.length, 15)
   for (const expression of expressions) assert.doesNotThrow(() => define("k", expression, plainCron))
 })

@@ -6,8 +6,8 @@ import { now } from "./scripts.js"
 
 /** Why a server may grant too early, and words of its row in docs/guarantees.md. */
 export const excuses = {
-  FirstUse: "A new process is first on a server without",
-  Uptime: "A new process is first on a standby",
+  FirstUse: "A new process connects before any running one to a server without",
+  Uptime: "A new process connects before any running one to a standby",
   UsedBefore: "a server that was used before",
   LongerTtl: "Programs with different `ttl`s",
   Blind: "has no grace period"
