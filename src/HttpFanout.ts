@@ -196,7 +196,11 @@ type IdentityOrKey = { readonly identity: string } | { readonly key: object }
  *
  * Requests are compared as they are sent, after `HttpClient.mapRequest` and similar functions, whether you apply these
  * before or after. The query string is compared as written, because only the upstream knows whether its order matters.
- * A client [reads its own writes](../docs/http.md#reading-your-own-writes).
+ *
+ * A client [reads its own writes](../docs/http.md#reading-your-own-writes). To ensure that, it shares its requests for a
+ * path that it has written only among its own callers, for `maxRun` (or five minutes, if you pass none) plus `keep`. A
+ * URL that the write has invalidated stays shared by all. A client remembers 10,000 paths. Beyond that, it shares less
+ * with other processes, and with `keep` only the written URL is sure to be fresh.
  *
  * Whatever you applied to the client before (`retry`, `filterStatus`, `followRedirects`) runs once for all callers. An
  * error status is a value, not an error. All callers share a client error: it has the same tag, reason and message, and

@@ -175,6 +175,11 @@ export interface ClusterOptions
  * The keys of a {@link Dlock.multi} can be in several slots. They are taken slot by slot, and released if one of them
  * is unavailable.
  *
+ * Put a host name that follows the cluster into `nodes`. The library falls back on it when the known nodes are gone, so
+ * it also finds a cluster that was rebuilt, after 30 seconds. With a single shard, wait a minute between adding a
+ * replica and retiring the primary, so that every process has reloaded the slot map. Otherwise a process can mistake the
+ * new primary for another cluster.
+ *
  * @example
  * ```ts
  * import { Layer } from "effect"
@@ -215,7 +220,12 @@ export const layerConfig = (
  *
  * The locks are in the database that the client has selected when the layer is built. Calls fail with
  * {@link BackendError}, reason `RefusedForNow`, while other code has selected another database or has a transaction
- * open on the client. On ioredis 5 and iovalkey, the library does not notice `call("SELECT", …)`.
+ * open on the client. On ioredis 5 and iovalkey, the library does not notice `call("SELECT", …)`. Valkey 9 lets a
+ * `Cluster` select a database other than 0, where it shares no locks with processes that use a `url`.
+ *
+ * If your password or certificate expires, write each new one to `client.options`, because a duplicate reads it from
+ * there. For a `Cluster`, write a password to the `options` of each of `client.nodes()`, and of each node that the event
+ * `+node` announces.
  *
  * @since 4.0.0
  * @category Layers
@@ -259,6 +269,9 @@ export const layerNodeRedis = (client: NodeRedisClient): Layer.Layer<Redis> =>
  * The service does not report a lost connection. So this process notices a failover only by the next command. If a
  * message is lost with its connection, a waiter learns of its grant some seconds late. The option `replicas` does not
  * work with it.
+ *
+ * The service opens a connection for each subscription, so each `Dlock` layer on it costs a connection. For many
+ * layers, use {@link layerNodeRedis} or ioredis, on which they share one.
  *
  * @since 4.1.0
  * @category Layers
