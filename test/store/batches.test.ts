@@ -429,11 +429,7 @@ it("R21, R44: A join has the same answer and effect as the released script, and 
       counts.set(answer._tag, (counts.get(answer._tag) ?? 0) + 1)
       for (const [key, expiresAt, value] of former.stateOf()) {
         const [, itsExpiry, itsValue] = present.stateOf().find(([its]) => its === key) ?? []
-        // R90 (cancellations): the released script does not store the leader's inbox.
-        const known = Array.isArray(itsValue)
-          ? itsValue.filter((entry) => !String(entry).startsWith("#inbox,"))
-          : itsValue
-        assert.deepStrictEqual(known, value, `seed ${seed}`)
+        assert.deepStrictEqual(itsValue, value, `seed ${seed}`)
         assert.isAtLeast(Number(itsExpiry), Number(expiresAt), `seed ${seed}`)
       }
     }
