@@ -112,6 +112,7 @@ export interface Options<Request> {
    * `min-fresh` that is not met. `stale-while-revalidate`, `must-understand`, `max-stale`, `only-if-cached` and
    * `Pragma` are ignored, and requests that differ only in `Cache-Control` or `Pragma` count as identical. The cache
    * never revalidates, and stores no ranges. Of a response that varies on an ignored header, it stores one variant.
+   * To cache each variant, add that header to `vary`.
    *
    * A successful `PUT`, `POST`, `DELETE` or `PATCH` through a client or middleware with `keep`
    * [invalidates its URL](../docs/http.md#caching) in all processes, unless Redis is down.

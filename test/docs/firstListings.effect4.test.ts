@@ -64,7 +64,9 @@ const cases: Readonly<Record<string, ReadonlyArray<Case | string>>> = {
     { prints: /^$/, requests: [1, 2, 3, 4, 5].map((n) => `GET /rates.example/${n}`) }
   ],
   "docs/shared-results.md": [{ prints: /^.*loading\n$/ }, { prints: /^$/, requests: ["GET /shop.example/prices/pro"] }],
-  "docs/streams.md": [{ prints: /^received Hello\nreceived world\n$/ }, { prints: /^received Hello\nreceived world\n$/ }],
+  "docs/streams.md": [{ prints: /^received Hello\nreceived world\n$/ }, {
+    prints: /^received Hello\nreceived world\n$/
+  }],
   "docs/cron.md": [
     { ...interrupted, prints: /report for/ },
     { ...shutDown, prints: /report: \{ answer: 42 \}/, requests: [expect.stringContaining("GET /shop.example/sales/")] }

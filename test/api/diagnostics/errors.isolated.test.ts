@@ -227,6 +227,13 @@ describe("an error message", () => {
         })
     ).pipe(run))
 
+  it("The error of a `forget` says that the call is repeated, unless Redis has refused it", () => {
+    const messageOf = (reason: DlockError.BackendError["reason"]) =>
+      new DlockError.BackendError({ operation: "forget", reason, outcome: "NotApplied", cause: "no" }).message
+    assert.match(messageOf("Unreachable"), /may still be cached\. A process that keeps running repeats this call/)
+    assert.match(messageOf("Refused"), /Nothing was changed\.$/)
+  })
+
   it("An error has a message even if its cause cannot be converted to text", () => {
     const cause: unknown = Object.create(null)
     const options = { operation: "once", reason: "Refused", outcome: "NotApplied", cause } as const

@@ -1,6 +1,6 @@
-/** What the manual says of hung holders and batches. */
+/** What the manual says of hung holders, batches, payments and writes. */
 import { assert, it } from "@effect/vitest"
-import { Effect, Option } from "effect"
+import { Effect, Fiber, Option } from "effect"
 import { Dlock } from "effect-dlock"
 import { TestClock } from "effect/testing"
 
@@ -28,5 +28,38 @@ it.effect.each([["1 hour", 200], [undefined, 5]] as const)(
       yield* Effect.forkChild(Effect.forEach(ids, read, { concurrency: 5 }))
       for (let step = 0; step < 200; step++) yield* TestClock.adjust(1)
       assert.strictEqual(loads, expected)
+    }).pipe(Effect.provide(Dlock.layerMemory))
+)
+
+it.effect.each([["3 seconds", true], ["1 hour", false]] as const)(
+  "A shutdown waits for an uninterruptible payment of %s, but not beyond its timeout",
+  ([duration, expected]) =>
+    Effect.gen(function*() {
+      let isCharged = false
+      const charge = Effect.andThen(Effect.sleep(duration), Effect.sync(() => isCharged = true))
+      const payment = charge.pipe(Effect.timeout("5 seconds"), Effect.uninterruptible, Dlock.withLock("customer"))
+      const request = yield* Effect.forkChild(payment)
+      yield* TestClock.adjust("1 second")
+      const shutdown = yield* Effect.forkChild(Fiber.interrupt(request))
+      yield* TestClock.adjust("5 seconds")
+      yield* Fiber.join(shutdown)
+      assert.strictEqual(isCharged, expected)
+    }).pipe(Effect.provide(Dlock.layerMemory))
+)
+
+it.effect.each([[false, "old"], [true, "new"]] as const)(
+  "If a write and its `forget` are uninterruptible (%s), a disconnect leaves the %s row to be read",
+  ([isUninterruptible, expected]) =>
+    Effect.gen(function*() {
+      let row = "old"
+      const read = Dlock.fanout("row", Effect.sync(() => row), { keep: "1 hour" })
+      const write = Effect.andThen(Effect.sync(() => row = "new"), Effect.sleep("2 seconds")) // the reply is slow
+      const update = Effect.andThen(write, Dlock.forget("row"))
+      yield* read
+      const request = yield* Effect.forkChild(isUninterruptible ? Effect.uninterruptible(update) : update)
+      yield* TestClock.adjust("1 second")
+      yield* Effect.forkChild(Fiber.interrupt(request), { startImmediately: true })
+      yield* TestClock.adjust("2 seconds")
+      assert.strictEqual(yield* read, expected)
     }).pipe(Effect.provide(Dlock.layerMemory))
 )
