@@ -31,12 +31,14 @@ const later = Effect.gen(function*() {
     })
   )
   assert.equal(yield* Deferred.await(ticked), 1)
-  const { listCrons, rerun } = modules.Singleton
+  const { listCrons, pause, rerun, resume } = modules.Singleton
   assert.equal((yield* listCrons).find(({ key }) => key === `cron ${process.pid}`).timeZone, "Asia/Tokyo")
   // This job has had no tick that could run again.
   yield* Layer.build(modules.Singleton.cron(`yearly ${process.pid}`, "0 0 1 1 *", job, { maxRun: 10, recover: false }))
   assert.equal(yield* rerun(`yearly ${process.pid}`), false)
-  used.add(listCrons).add(rerun)
+  assert.ok((yield* pause(`yearly ${process.pid}`, "1 hour")).pausedUntil > new Date())
+  assert.equal(yield* resume(`yearly ${process.pid}`), true)
+  used.add(listCrons).add(rerun).add(pause).add(resume)
   used.add(DlockError).add(isDlockError).add(modules.Singleton.layer).add(modules.Singleton.cron)
   yield* Layer.build(modules.HttpFanout.layer())
   used.add(modules.HttpFanout.layer)
