@@ -63,6 +63,14 @@ describe("a simulated cron job", () => {
     if (outcome.violation) assert.fail(report(outcome, " --cron"))
   })
 
+  it.each([4_270_385, 4_270_648, 4_270_760])(
+    "R88: A rerun reports the open tick that it passes over (seed %i)",
+    (seed) => {
+      const outcome = run(seed)
+      if (outcome.violation) assert.fail(report(outcome, " --cron"))
+    }
+  )
+
   it.each([6, 7])("The seed %i gives the same trace each time", (seed) => {
     const { trace } = run(seed, true)
     assert.isAbove(trace.length, 100)
