@@ -169,12 +169,12 @@ const flights: ReadonlyArray<readonly [string, number, (fleet: Fleet) => void]> 
   }],
   ["cached outcomes that are confirmed, then forgotten", 0, (fleet) => {
     fleet.confirm(fleet.share(many, cached))
-    fleet.run(Lua.forget, { flight, calledAt: 0, notAfter: 0 })
+    fleet.run(Lua.forget, { flight, calledAt: 0, ageMillis: 0, notAfter: 0 })
   }],
   ["runs that are forgotten, then confirmed", 0, (fleet) => {
     const leader = fleet.join("Leads")
     const followers = times(many, () => fleet.join("Follows"))
-    fleet.run(Lua.forget, { flight, calledAt: 0, notAfter: 0 })
+    fleet.run(Lua.forget, { flight, calledAt: 0, ageMillis: 0, notAfter: 0 })
     fleet.finish(leader, cached, "Forgotten")
     fleet.confirm(followers)
   }],

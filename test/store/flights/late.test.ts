@@ -103,6 +103,25 @@ it.effect("R3, R92: A `forget` that was refused for being late is sent once more
     assert.deepStrictEqual(names(), ["dropKept", "dropKept"])
   }))
 
+it.effect("R92: A `forget` is late on purpose while the clock is unknown, or its copy could delete any later run", () =>
+  Effect.gen(function*() {
+    const { reply, sent, serverClock, store } = playStore()
+    serverClock.forget()
+    const forgotten = yield* Effect.forkChild(store.flights.forget("id"))
+    yield* reply(0, "Late")
+    yield* reply(1, "Accepted")
+    yield* Fiber.join(forgotten)
+    assert.deepStrictEqual(sent.map(({ args }) => args.at(-1)), [1_000, 6_001])
+  }))
+
+it.effect("R92: A repeated `forget` has the latest time of its call, and its least age", () =>
+  Effect.gen(function*() {
+    const { command, store } = playStore()
+    yield* Effect.forkChild(store.flights.forget("id", -2_000))
+    // Each allows for the drift, and for the rounding.
+    assert.deepStrictEqual((yield* command(0)).args, [3_021, 1_979, 0])
+  }))
+
 it.effect("R90: A `cancel` that was refused for being late is sent once more, with the same time limit", () =>
   Effect.gen(function*() {
     const { reply, sent, store } = playStore()

@@ -257,8 +257,8 @@ const step = FastCheck.oneof(
     FastCheck.record({ flight: one.map(flightKeys), ahead, age: FastCheck.constantFrom(undefined, 0, 50, 60_000) })
       .map(({ age, ahead, flight }) => (now: number) =>
         age === undefined
-          ? { flight, calledAt: 0, notAfter: now + ahead }
-          : { flight, calledAt: now - age, notAfter: 0 }
+          ? { flight, calledAt: 0, ageMillis: 0, notAfter: now + ahead }
+          : { flight, calledAt: now - age, ageMillis: 25, notAfter: 0 }
       )
   ),
   {

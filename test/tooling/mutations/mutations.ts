@@ -24,6 +24,7 @@ export const mutations: ReadonlyArray<Mutation> = [
   ...inFile("flights/forget.lua", [
     ["a repeated forget deletes a newer result", "R92", "if not sparesCache then", "if true then"],
     ["a late copy of a forget deletes a newer result", "R92", "notAfter > 0 and now >= notAfter", "false"],
+    ["a repeated forget trusts a slow reply", "R92", "math.min(calledAt, now - ageMillis)", "calledAt"],
     ["a repeated forget marks a newer run", "R92", " and not sparesLeader", ""],
     ["a repeated forget spares an old run that ended late", "R92", "if run == flight.cached then", "if false then"]
   ]),

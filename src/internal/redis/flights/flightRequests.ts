@@ -23,7 +23,7 @@ import type { Rechecks } from "./rechecks.js"
 /** What these requests need of their store. */
 export interface Context {
   readonly sender: Pick<Sender, "send">
-  readonly server: Pick<ScriptServer, "isClockKnown" | "millisAt">
+  readonly server: Pick<ScriptServer, "isClockKnown" | "millisAt" | "millisSince">
   /** Increases each time the connection closes. A command that is answered in its own epoch was sent only once. */
   readonly epoch: () => number
   readonly inbox: string

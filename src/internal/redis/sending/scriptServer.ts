@@ -10,6 +10,7 @@ import type { Script } from "../lua/script.js"
 import type { Reply } from "./delayWatch.js"
 import type { HighWaterKeys } from "./highWater.js"
 import type { ServerClock } from "./serverClock.js"
+import { passedAtLeast } from "./serverClock.js"
 
 type AnyScript = Script<never, unknown>
 
@@ -71,6 +72,11 @@ export class ScriptServer {
    */
   millisAt(localMillis: number): number {
     return this.isClockKnown ? this.options.clock.atMost(localMillis) : 0
+  }
+
+  /** The least time that has passed on its clock since a local time. */
+  millisSince(localMillis: number): number {
+    return passedAtLeast(this.options.now() - localMillis)
   }
 
   /** Learns the server's time from a reply that has just arrived. Returns how long the round trip took. */

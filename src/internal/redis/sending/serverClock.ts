@@ -20,6 +20,9 @@ export interface ServerClock {
 /** How fast two clocks can drift apart, as a fraction of the elapsed time. */
 const drift = 0.01
 
+/** The least time that passes on a server's clock while `millis` pass here. */
+export const passedAtLeast = (millis: number): number => Math.max(0, Math.floor(millis * (1 - drift)) - 1)
+
 export const makeServerClock = (): ServerClock => {
   let offset: number | undefined
   let learnedAt = 0

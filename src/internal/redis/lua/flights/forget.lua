@@ -17,10 +17,11 @@ end
 --- changed (R55, read your writes).
 ---@param flight FlightKeys
 ---@param calledAt integer for a repeat, by the server's clock: it spares the runs that have begun later. Otherwise 0
+---@param ageMillis integer for a repeat: at least this long before it was sent, its call was made
 ---@param notAfter integer from then on, its call has failed, and newer runs may have begun (R3, late requests). Or 0
 ---@return Accepted | Late
 ---@label dropKept
-return function(flight, calledAt, notAfter)
+return function(flight, calledAt, ageMillis, notAfter)
   if notAfter > 0 and now >= notAfter then return "Late" end
   openFlight(flight, "")
   -- R8 (failure isolation): the script reads each key before the first write. After a delete, a full Redis accepts
@@ -30,6 +31,8 @@ return function(flight, calledAt, notAfter)
   -- R92 (repeated forgets).
   ---@rare
   if calledAt > 0 then
+    -- Both are upper bounds. The first is late if the process knows this clock from a slow reply, as after an outage.
+    calledAt = math.min(calledAt, now - ageMillis)
     sparesCache = flight.cached and (tonumber(cachedRunBeganAt(flight)) or 0) > calledAt
     sparesLeader = flight.leader and (tonumber(leaderBeganAt(flight)) or 0) > calledAt
   end
