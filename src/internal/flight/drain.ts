@@ -18,12 +18,16 @@ export class Drain {
   review(flight: Flight): void {
     if (flight.job !== undefined) this.running.add(flight)
     else this.running.delete(flight)
-    if (this.running.size === 0 && this.finishing.size === 0) this.onFinished?.()
+    if (this.isFinished) this.onFinished?.()
+  }
+
+  private get isFinished(): boolean {
+    return this.running.size === 0 && this.finishing.size === 0
   }
 
   /** Waits until all jobs have ended and their results are stored, or the time is over. */
   wait(millis: number): Effect.Effect<void> {
-    if (this.running.size === 0) return Effect.void
+    if (this.isFinished) return Effect.void
     const stored = Deferred.makeUnsafe<void>()
     this.onFinished = () => Deferred.doneUnsafe(stored, Exit.void)
     // The step that has ended the last job is still on the stack.

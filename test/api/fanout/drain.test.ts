@@ -111,14 +111,16 @@ describe("the `drainTimeout` of a layer", () => {
       assert.deepStrictEqual(results, ["the pool has closed", "next", "next"])
     }))
 
-  test("R78: A result is stored after a short outage at the end of its job", (start) =>
-    Effect.gen(function*() {
-      const { close, cut, heal, share } = yield* deploy(start)
-      const { follower } = yield* share(Effect.tap(lasting(2_000), () => cut))
-      yield* Effect.forkScoped(Effect.delay(heal, 3_000))
-      yield* close
-      assert.strictEqual(yield* Fiber.join(follower), "old")
-    }))
+  for (const [when, millis] of [["during", 2_000], ["before", 500]] as const) {
+    test(`R78: A result is stored after a short outage at the end of its job, ${when} the drain`, (start) =>
+      Effect.gen(function*() {
+        const { close, cut, heal, share } = yield* deploy(start)
+        const { follower } = yield* share(Effect.tap(lasting(millis), () => cut))
+        yield* Effect.forkScoped(Effect.delay(heal, 3_000))
+        yield* close
+        assert.strictEqual(yield* Fiber.join(follower), "old")
+      }))
+  }
 
   for (const [when, patience] of [["before", 500], ["during", 2_000]] as const) {
     test(`R78: It takes over no job for a caller that has left ${when} the drain`, (start) =>
