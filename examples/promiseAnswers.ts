@@ -17,6 +17,10 @@ export interface Answers {
 const wholeReasons: ReadonlyArray<FinishReason> = ["stop", "length", "content-filter", "tool-calls"]
 const unbuffered = { "cache-control": "no-cache, no-transform", "x-accel-buffering": "no" }
 
+const isTemporary = (error: unknown) =>
+  error instanceof DlockPromise.FanoutError && error.reason === "Restarted" ||
+  error instanceof DlockPromise.BackendError && error.reason !== "Refused"
+
 export const answerRoutes = (locks: DlockPromise.Instance, model: LanguageModel, answers: Answers): Router => {
   /** Calls the model. Saves a whole answer as `text`, and any other as `draft`. */
   async function* generate(id: string, prompt: string, signal: AbortSignal) {
@@ -68,8 +72,7 @@ export const answerRoutes = (locks: DlockPromise.Instance, model: LanguageModel,
       }
       response.end("event: end\ndata: complete\n\n")
     } catch (error) {
-      const isRestarted = error instanceof DlockPromise.FanoutError && error.reason === "Restarted"
-      if (isRestarted || disconnected.signal.aborted) return void response.end() // the browser reconnects
+      if (isTemporary(error) || disconnected.signal.aborted) return void response.end() // the browser reconnects
       console.error(error)
       response.end("event: end\ndata: incomplete\n\n")
     }

@@ -25,6 +25,7 @@ import { describe, expect, it, vi } from "vitest"
 import * as WithEffect from "../../../examples/answers.js"
 import * as WithPromises from "../../../examples/promiseAnswers.js"
 import { redisUrl } from "../../support/needs.js"
+import { startProxy } from "../../support/proxy.js"
 import { freePort } from "../../support/redisServer.js"
 import { waitFor } from "../../support/until.js"
 import { spawnWorker } from "../../support/workers.js"
@@ -42,27 +43,32 @@ const [, script = ""] = /^```js\n(.*?)^```$/ms.exec(textOf("docs/streams.md")) ?
 const originOf = (server: Server) => `http://127.0.0.1:${(server.address() as AddressInfo).port}`
 
 /** Serves the routes, and returns how to close their layer or instance. */
-type Serve = (server: Server, modelUrl: string, answers: Table) => Promise<() => Promise<void>>
+type Serve = (server: Server, modelUrl: string, answers: Table, redis: Redis) => Promise<() => Promise<void>>
+
+interface Redis {
+  readonly url: string
+  readonly commandTimeout?: number
+}
 
 interface Table {
   get(id: string): Promise<WithEffect.Row | undefined>
   update(id: string, fields: Partial<WithEffect.Row>): Promise<void>
 }
 
-const withPromises: Serve = async (server, baseURL, answers) => {
+const withPromises: Serve = async (server, baseURL, answers, redis) => {
   const model = createOpenAICompatible({ name: "mock", baseURL })("mock")
-  const locks = DlockPromise.make({ url: redisUrl(), drainTimeout: 1 })
+  const locks = DlockPromise.make({ ...redis, drainTimeout: 1 })
   server.on("request", express().use(WithPromises.answerRoutes(locks, model, answers)))
   await once(server.listen(0, "127.0.0.1"), "listening")
   return locks.close
 }
 
 /** Only the routes use the clock. */
-const withEffect = (clock = Clock.Clock.defaultValue()): Serve => async (server, apiUrl, answers) => {
+const withEffect = (clock = Clock.Clock.defaultValue()): Serve => async (server, apiUrl, answers, redis) => {
   const address = { host: Config.succeed("127.0.0.1"), port: Config.succeed(0) }
   const runtime = HttpRouter.serve(WithEffect.AnswerRoutes).pipe(
     Layer.provide(Layer.succeed(Clock.Clock, clock)),
-    Layer.provide(Dlock.layerRedis({ url: redisUrl() })),
+    Layer.provide(Dlock.layerRedis(redis)),
     Layer.provide(NodeHttpServer.layerConfig(() => server, address)),
     Layer.provide(Layer.succeed(WithEffect.Answers, {
       get: (id) => Effect.promise(() => answers.get(id)),
@@ -159,11 +165,11 @@ const setUp = async (serve: Serve, context: TestContext) => {
   const tenant = randomUUID()
   const id = mocks.insert(tenant)
 
-  const start = async () => {
+  const start = async (redis: Redis = { url: redisUrl() }) => {
     const server = createServer()
     const responses: Array<ServerResponse> = []
     server.on("request", (_, response) => responses.push(response))
-    const close = await serve(server, mocks.url, mocks.answers)
+    const close = await serve(server, mocks.url, mocks.answers, redis)
     const origin = originOf(server)
     const shutDown = async () => {
       server.closeAllConnections()
@@ -180,7 +186,7 @@ const setUp = async (serve: Serve, context: TestContext) => {
       }
       return { ...page, leave }
     }
-    return { open, origin, shutDown }
+    return { open, origin, responses, shutDown }
   }
 
   const a = await start()
@@ -191,7 +197,7 @@ const setUp = async (serve: Serve, context: TestContext) => {
   await onA.shows("One\n\n")
   const onB = b.open()
   await onB.shows("One\n\n")
-  return { ...mocks, a, b, first, id, onA, onB, tenant }
+  return { ...mocks, a, b, first, id, onA, onB, start, tenant }
 }
 
 const complete = ["complete", "One\n\ntwo"]
@@ -307,6 +313,22 @@ describe.for(Object.entries(apis))("With %s", ([, serve]) => {
     second.finish()
     expect(await onB.end()).toEqual(["complete", "Another"])
     expect(runs).toHaveLength(2)
+  })
+
+  it("A page reconnects while its server cannot reach Redis, and then gets the whole answer", async (context) => {
+    const { first, runs, start } = await setUp(serve, context)
+    const proxy = await startProxy(Number(new URL(redisUrl()).port))
+    context.onTestFinished(proxy.close)
+    proxy.refuse()
+    const { open, responses } = await start({ url: proxy.url, commandTimeout: 1_000 })
+    const page = open()
+    await waitFor(() => responses[0]?.writableEnded)
+    proxy.accept()
+    await page.shows("One\n\n")
+    first.say("two")
+    first.finish()
+    expect(await page.end()).toEqual(complete)
+    expect(runs).toHaveLength(1)
   })
 })
 
