@@ -57,6 +57,16 @@ test("A shutdown stops a loop of uninterruptible steps after the one that is und
     assert.strictEqual(steps, 1)
   }))
 
+test("After a shutdown, the step after an uninterruptible one begins, and is interrupted when it waits", (fleet) =>
+  Effect.gen(function*() {
+    const written: Array<string> = []
+    const write = (what: string) => Effect.sync(() => written.push(what))
+    const work = Effect.all([deaf(10), write("began"), Effect.sleep("1 second"), write("ended")])
+    yield* (yield* running(fleet, { work, recover: false })).shutDown
+    yield* fleet.at(90)
+    assert.deepStrictEqual(written, ["began"])
+  }))
+
 describe.concurrent("R72: a run that is not repeated", () => {
   const failures: Record<string, NonNullable<HostOptions["work"]>> = {
     "fails": Effect.fail("broken"),

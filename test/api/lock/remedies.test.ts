@@ -30,6 +30,17 @@ const inTestTime = <A, E>(effect: Effect.Effect<A, E>) =>
   Effect.flatMap(Effect.forkChild(effect), (fiber) => Effect.andThen(memory.elapse(2), Fiber.join(fiber)))
 
 describe("scopes, retries and timeouts", () => {
+  it.effect("A timeout inside an uninterruptible payment stops its request, except on Effect 3", () =>
+    Effect.gen(function*() {
+      const { dlock } = yield* start
+      const isEffect3 = "StreamTypeId" in Stream
+      let isCharged = false
+      const charge = Effect.andThen(Effect.sleep("5 seconds"), Effect.sync(() => isCharged = true))
+      const payment = charge.pipe(Effect.timeout("1 second"), Effect.uninterruptible)
+      yield* inTestTime(Effect.ignore(dlock.withLock(payment, "customer")))
+      assert.strictEqual(isCharged, isEffect3)
+    }))
+
   it.effect("A retry and a poller need one scope for each attempt", () =>
     Effect.gen(function*() {
       const { dlock } = yield* start
