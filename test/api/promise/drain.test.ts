@@ -130,6 +130,24 @@ describe("`drainTimeout`", () => {
     assert.strictEqual(closing.end, "closed")
   })
 
+  it.for([["in time", 1_500, "paid"], ["too late", 60_000, "restarted"]] as const)(
+    "R78: The rest of the time is for a result that Redis has not confirmed: it is back %s",
+    async ([, outageMillis, result]) => {
+      const { deploy, world } = await begin({ drainTimeout: 8_000 }, { drainTimeout: 60_000, ttl: 20_000 })
+      const { closing, follower } = await deploy(() => async () => {
+        await world.sleep(100)
+        world.offline.add("old")
+        world.timer(outageMillis, () => world.offline.delete("old"))
+        return "paid"
+      })
+      // Closing a layer always allows its last requests a second.
+      await world.elapse(9_050)
+      assert.strictEqual(closing.end, "closed")
+      await world.elapse(20_000)
+      assert.strictEqual(follower.end, result)
+    }
+  )
+
   it("By default there is no limit", async () => {
     const { deploy, world } = await begin({})
     const { closing } = await deploy(() => returnsEarly)
