@@ -2,6 +2,7 @@
 import { assert, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
+import * as TestClock from "effect/testing/TestClock"
 import { playStore } from "../../internal/redis/playedLink.js"
 
 const request = {
@@ -103,15 +104,16 @@ it.effect("R3, R92: A `forget` that was refused for being late is sent once more
     assert.deepStrictEqual(names(), ["dropKept", "dropKept"])
   }))
 
-it.effect("R92: A `forget` is late on purpose while the clock is unknown, or its copy could delete any later run", () =>
+it.effect("R92: While the server's clock is unknown, the time limit of a `forget` follows the local date", () =>
   Effect.gen(function*() {
     const { reply, sent, serverClock, store } = playStore()
     serverClock.forget()
+    yield* TestClock.setTime(3_000)
     const forgotten = yield* Effect.forkChild(store.flights.forget("id"))
     yield* reply(0, "Late")
     yield* reply(1, "Accepted")
     yield* Fiber.join(forgotten)
-    assert.deepStrictEqual(sent.map(({ args }) => args.at(-1)), [1_000, 6_001])
+    assert.deepStrictEqual(sent.map(({ args }) => args.at(-1)), [4_000, 6_001])
   }))
 
 it.effect("R92: A repeated `forget` has the latest time of its call, and its least age", () =>
