@@ -105,6 +105,15 @@ describe.concurrent("R81: a host whose last run has failed", () => {
       assert.closeTo(late[1]!, 8.375, 0.125)
     }))
 
+  test("It waits that long also after a retry that has failed just before the tick", ({ at, host }) =>
+    Effect.gen(function*() {
+      const { job, late } = recording(() => true)
+      const terms = { when: "*/4 * * * * *", retry: { times: 1, delay: 3_900 } }
+      yield* Effect.andThen(host({ ...near, ...terms, work: job }), at(9, 0.125))
+      assert.closeTo(late[1]!, 7.95, 0.05)
+      assert.closeTo(late[2]!, 8.375, 0.125)
+    }))
+
   test("Alone, it loses no tick of a job that runs every second", ({ at, host, starts }) =>
     Effect.gen(function*() {
       yield* Effect.andThen(host({ ...near, work: broken, when: "* * * * * *" }), at(4.875, 0.125))

@@ -362,7 +362,12 @@ export class CronJudge {
     for (const other of earlier) {
       if (other.attempt === run.attempt) world.violate("an attempt starts once", name)
       const endedAt = Math.min(other.releasedAt, ...this.endsOf(other).map(({ answeredAt }) => answeredAt))
-      if (endedAt < run.claimedAt) world.violate("a run that has ended is not repeated", name)
+      // A restart that was stored before that end stands, and so does its own restart after a shutdown.
+      const restarts = this.writes.filter(({ isOffered, record }) =>
+        isOffered && record.state === "Running" && record.tick === run.tick && record.attempt > other.attempt
+      )
+      const repeatedAt = Math.min(run.claimedAt, ...restarts.map(({ sentAt }) => sentAt))
+      if (endedAt < repeatedAt) world.violate("a run that has ended is not repeated", name)
     }
   }
 

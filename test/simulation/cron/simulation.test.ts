@@ -71,6 +71,11 @@ describe("a simulated cron job", () => {
     }
   )
 
+  it("R72: A restart that was stored before a late end starts again after a shutdown", () => {
+    const outcome = run(5_120_812)
+    if (outcome.violation) assert.fail(report(outcome, " --cron"))
+  })
+
   it.each([6, 7])("The seed %i gives the same trace each time", (seed) => {
     const { trace } = run(seed, true)
     assert.isAbove(trace.length, 100)
