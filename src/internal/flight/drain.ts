@@ -3,7 +3,7 @@ import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import { logWarning } from "../diagnostics/log.js"
-import { untilClockStops } from "../timing/clock.js"
+import { sleep, untilClockStops } from "../timing/clock.js"
 import type { Flight } from "./flight.js"
 import { namesOfJobs } from "./flight.js"
 
@@ -25,14 +25,14 @@ export class Drain {
     return this.running.size === 0 && this.finishing.size === 0
   }
 
-  /** Waits until all jobs have ended and their results are stored, or until `timeOver` ends. */
-  wait(timeOver: Effect.Effect<void>): Effect.Effect<void> {
+  /** Waits until all jobs have ended and their results are stored, or the time is over. */
+  wait(millis: number): Effect.Effect<void> {
     if (this.isFinished) return Effect.void
     const stored = Deferred.makeUnsafe<void>()
     this.onFinished = () => Deferred.doneUnsafe(stored, Exit.void)
     // The step that has ended the last job is still on the stack.
     const finished = Effect.andThen(Deferred.await(stored), Effect.yieldNow)
-    const overdue = Effect.andThen(timeOver, Effect.suspend(() => this.warn()))
+    const overdue = Effect.andThen(sleep(millis), Effect.suspend(() => this.warn()))
     // A test's clock may never reach the limit.
     const limit = Effect.raceFirst(overdue, untilClockStops)
     // The closing fiber has often been interrupted, so only the branches may be interruptible.

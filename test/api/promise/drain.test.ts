@@ -1,7 +1,7 @@
 /** What `drainTimeout` does to the jobs that `close` still waits for. */
 import { assert, describe, it } from "@effect/vitest"
 import { Dlock, DlockPromise } from "../../../src/index.js"
-import { ttl, World } from "../lifetime/search.js"
+import { commandTimeout, ttl, World } from "../lifetime/search.js"
 import { manualJob, rejectionOf, untilAborted } from "./support.js"
 
 type Locks = DlockPromise.Instance
@@ -130,23 +130,16 @@ describe("`drainTimeout`", () => {
     assert.strictEqual(closing.end, "closed")
   })
 
-  it.for([["in time", 1_500, "paid"], ["too late", 60_000, "restarted"]] as const)(
-    "R78: The rest of the time is for a result that Redis has not confirmed: it is back %s",
-    async ([, outageMillis, result]) => {
-      const { deploy, world } = await begin({ drainTimeout: 8_000 }, { drainTimeout: 60_000, ttl: 20_000 })
-      const { closing, follower } = await deploy(() => async () => {
-        await world.sleep(100)
-        world.offline.add("old")
-        world.timer(outageMillis, () => world.offline.delete("old"))
-        return "paid"
-      })
-      // Closing a layer always allows its last requests a second.
-      await world.elapse(9_050)
-      assert.strictEqual(closing.end, "closed")
-      await world.elapse(20_000)
-      assert.strictEqual(follower.end, result)
-    }
-  )
+  it("R78: The layer of an instance does not wait again, for a result that Redis has not confirmed", async () => {
+    const { deploy, world } = await begin({}, { drainTimeout: 60_000 })
+    const { closing } = await deploy(() => async () => {
+      await world.sleep(100)
+      world.offline.add("old")
+    })
+    // The call waits for the first attempt, and any closing layer allows its last requests a second.
+    await world.elapse(100 + commandTimeout + 1_050)
+    assert.strictEqual(closing.end, "closed")
+  })
 
   it("By default there is no limit", async () => {
     const { deploy, world } = await begin({})
