@@ -1,13 +1,12 @@
 /** R92 (repeated forgets): which calls are repeated, and how many. test/api/fanout/failedForget.test.ts has their effect. */
 import * as TestEdition from "#test-edition"
-import { assert, it } from "@effect/vitest"
+import { assert } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import * as TestClock from "effect/testing/TestClock"
 import { BackendError } from "../../../src/DlockError.js"
 import { makeFork } from "../../../src/internal/runtime/fibers.js"
 import { Forgets } from "../../../src/internal/timing/forgets.js"
 import { makeRetryQueue } from "../../../src/internal/timing/retryQueue.js"
-import { runForkedFibers } from "../../support/until.js"
+import { test } from "../../support/virtualProcesses.js"
 
 const setUp = Effect.gen(function*() {
   const lines: Array<string> = []
@@ -24,22 +23,18 @@ const setUp = Effect.gen(function*() {
   const background = { fork: yield* logged(makeFork), retries: yield* makeRetryQueue, now: () => redis.now }
   const forgets = new Forgets({ forget }, background)
   const retryWith = (failure: typeof redis.failure) =>
-    Effect.sync(() => redis.failure = failure).pipe(
-      Effect.andThen(runForkedFibers),
-      Effect.andThen(TestClock.adjust(2_000)),
-      Effect.andThen(runForkedFibers)
-    )
+    Effect.andThen(Effect.sync(() => redis.failure = failure), Effect.sleep(2_000))
   return { forget: (id: string) => Effect.exit(forgets.forget(id)), redis, confirmed, lines, retryWith }
 })
 
-it.effect("R92: A call that succeeds is sent once, without a time", () =>
+test("R92: A call that succeeds is sent once, without a time", () =>
   Effect.gen(function*() {
     const { confirmed, forget, retryWith } = yield* setUp
     yield* Effect.all([retryWith(undefined), forget("id"), retryWith(undefined)])
     assert.deepStrictEqual(confirmed, [["id", undefined]])
-  }).pipe(Effect.scoped))
+  }))
 
-it.effect("R92: The failed calls of an id share one repeat, with the time of the latest", () =>
+test("R92: The failed calls of an id share one repeat, with the time of the latest", () =>
   Effect.gen(function*() {
     const { confirmed, forget, redis, retryWith } = yield* setUp
     for (const now of [1, 2, 3]) {
@@ -48,9 +43,9 @@ it.effect("R92: The failed calls of an id share one repeat, with the time of the
     }
     yield* Effect.all([retryWith("RefusedForNow"), retryWith(undefined), retryWith(undefined)])
     assert.deepStrictEqual(confirmed, [["id", 3]])
-  }).pipe(Effect.scoped))
+  }))
 
-it.effect("R92: A refused call is not repeated, and a refused repeat ends with a warning", () =>
+test("R92: A refused call is not repeated, and a refused repeat ends with a warning", () =>
   Effect.gen(function*() {
     const { confirmed, forget, lines, redis, retryWith } = yield* setUp
     yield* Effect.all([retryWith("Refused"), forget("first"), retryWith("Unreachable")])
@@ -58,9 +53,9 @@ it.effect("R92: A refused call is not repeated, and a refused repeat ends with a
     yield* Effect.all([forget("second"), retryWith("Refused"), retryWith(undefined)])
     assert.deepStrictEqual([confirmed.length, lines.length], [0, 1])
     assert.include(lines[0], "is not repeated, because Redis has refused it: \"second\"")
-  }).pipe(Effect.scoped))
+  }))
 
-it.effect("R92: It keeps the latest 10,000 ids, and warns once of the others", () =>
+test("R92: It keeps the latest 10,000 ids, and warns once of the others", () =>
   Effect.gen(function*() {
     const { confirmed, forget, lines, retryWith } = yield* setUp
     for (let id = 0; id < 10_050; id++) yield* forget(`id ${id}`)
@@ -68,9 +63,9 @@ it.effect("R92: It keeps the latest 10,000 ids, and warns once of the others", (
     assert.deepStrictEqual([confirmed.length, lines.length], [10_000, 1])
     assert.include(lines[0], "because 10000 later ones are waiting for Redis: \"id 0\"")
     assert.isTrue(confirmed.some(([id]) => id === "id 10049"))
-  }).pipe(Effect.scoped))
+  }))
 
-it.effect("R92: Closing warns of the repeats that it drops", () =>
+test("R92: Closing warns of the repeats that it drops", () =>
   Effect.gen(function*() {
     const { lines } = yield* Effect.scoped(Effect.tap(setUp, ({ forget }) => Effect.all([forget("a"), forget("b")])))
     assert.lengthOf(lines, 1)
