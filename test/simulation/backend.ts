@@ -298,6 +298,12 @@ export class Backend {
     )
   }
 
+  /** The tick in the record of the cron job. */
+  cronTick(): number | undefined {
+    const record = this.entryAt(this.keys().find((key) => key.endsWith(":cron")) ?? "")?.value
+    return record instanceof Map ? Number(record.get("tick")) : undefined
+  }
+
   expire(): void {
     const { database } = this.redis
     for (const key of [...database.entries.keys()]) database.get(key)

@@ -269,7 +269,8 @@ export class CronJudge {
 
   /** Call it while no process is up. Returns the next tick of the old schedule. */
   onEdit(shift: number): number {
-    const unserved = Math.max(...this.writes.map(({ record }) => record.tick)) + this.profile.period
+    const served = this.topology.storedTick?.() ?? Math.max(...this.writes.map(({ record }) => record.tick))
+    const unserved = served + this.profile.period
     this.edit = { shift, unserved }
     return unserved
   }

@@ -76,6 +76,11 @@ describe("a simulated cron job", () => {
     if (outcome.violation) assert.fail(report(outcome, " --cron"))
   })
 
+  it("R71: A new schedule owes the tick that only an old primary knows to be done", () => {
+    const outcome = run(5_150_162)
+    if (outcome.violation) assert.fail(report(outcome, " --cron"))
+  })
+
   it.each([6, 7])("The seed %i gives the same trace each time", (seed) => {
     const { trace } = run(seed, true)
     assert.isAbove(trace.length, 100)

@@ -25,6 +25,8 @@ export interface Topology {
   readonly now: () => number
   /** Whether the primary or a majority has a record of the job. */
   readonly hasRecord: () => boolean
+  /** The tick in the primary's record. It is older than the last write if only an old primary has that. */
+  readonly storedTick?: () => number | undefined
 }
 
 export interface Fleet {
@@ -72,7 +74,8 @@ export const singleServer = (world: World, fleet: Fleet): Topology => ({
       world.server.nowMillis(),
       ...world.members.map(({ redis }) => redis.isAstray ? redis.server.nowMillis() : 0)
     ),
-  hasRecord: () => world.server.backend.keys().some((name) => name.endsWith(":cron"))
+  hasRecord: () => world.server.backend.keys().some((name) => name.endsWith(":cron")),
+  storedTick: () => world.server.backend.cronTick()
 })
 
 export const quorum = (world: World, fleet: Fleet): Topology => {
