@@ -32,13 +32,17 @@ const pauseEvents = [
 
 const upTo = (last: number) => Array.from({ length: last }, (_, i) => i + 1)
 
-/** Fails at the first violation. */
+/** Fails at a violation. Returns what has occurred. */
+const play = (seed: number) => {
+  const outcome = run(seed)
+  if (outcome.violation) assert.fail(report(outcome, " --cron"))
+  return outcome.counts
+}
+
 const missingIn = async (seeds: ReadonlyArray<number>, expected: ReadonlyArray<string>) => {
   const seen = new Set<string>()
   for (const seed of seeds) {
-    const outcome = run(seed)
-    if (outcome.violation) assert.fail(report(outcome, " --cron"))
-    for (const what of outcome.counts.keys()) seen.add(what)
+    for (const what of play(seed).keys()) seen.add(what)
     await setImmediate()
   }
   return expected.filter((what) => !seen.has(what))
@@ -58,28 +62,17 @@ describe("a simulated cron job", () => {
   )
 
   it("R88: A repeat whose start was stored but not confirmed may run, although the lost attempt ends meanwhile", () => {
-    const outcome = run(971_897)
-    assert.isTrue(outcome.counts.has("not confirmed: advance"))
-    if (outcome.violation) assert.fail(report(outcome, " --cron"))
+    assert.isTrue(play(971_897).has("not confirmed: advance"))
   })
 
   it.each([4_270_385, 4_270_648, 4_270_760])(
     "R88: A rerun reports the open tick that it passes over (seed %i)",
-    (seed) => {
-      const outcome = run(seed)
-      if (outcome.violation) assert.fail(report(outcome, " --cron"))
-    }
+    (seed) => void play(seed)
   )
 
-  it("R72: A restart that was stored before a late end starts again after a shutdown", () => {
-    const outcome = run(5_120_812)
-    if (outcome.violation) assert.fail(report(outcome, " --cron"))
-  })
+  it("R72: A restart that was stored before a late end starts again after a shutdown", () => void play(5_120_812))
 
-  it("R71: A new schedule owes the tick that only an old primary knows to be done", () => {
-    const outcome = run(5_150_162)
-    if (outcome.violation) assert.fail(report(outcome, " --cron"))
-  })
+  it("R71: A new schedule owes the tick that only an old primary knows to be done", () => void play(5_150_162))
 
   it.each([6, 7])("The seed %i gives the same trace each time", (seed) => {
     const { trace } = run(seed, true)
