@@ -104,7 +104,7 @@ it.effect("R3, R92: A `forget` that was refused for being late is sent once more
     assert.deepStrictEqual(names(), ["dropKept", "dropKept"])
   }))
 
-it.effect("R92: While the server's clock is unknown, the time limit of a `forget` follows the local date", () =>
+it.effect("R92: While the server's clock is unknown, the time limit of a `forget` follows the wall clock", () =>
   Effect.gen(function*() {
     const { reply, sent, serverClock, store } = playStore()
     serverClock.forget()

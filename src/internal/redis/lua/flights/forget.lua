@@ -17,7 +17,7 @@ end
 --- changed (R55, read your writes).
 ---@param flight FlightKeys
 ---@param calledAt integer for a repeat, by the server's clock: it spares the runs that have begun later. Otherwise 0
----@param ageMillis integer for a repeat: at least this long before it was sent, its call was made
+---@param ageMillis integer for a repeat: a lower bound of the time since its call
 ---@param notAfter integer from then on, its call has failed, and newer runs may have begun (R3, late requests). Or 0
 ---@return Accepted | Late
 ---@label dropKept
